@@ -70,7 +70,7 @@ impl Generator {
             .then(|| Chance::new(seed, "second guest").index(2 * self.steps + 1));
         for at in 0..self.steps {
             if second_guest_at == Some(at) {
-                steps.extend(draw.second_guest().into_iter().map(|action| Step { after_ms: 0, action }));
+                steps.extend(draw.second_guest());
             }
             let most_ms = if draw.chance.one_in(3) { longest_ms } else { 250 };
             let make = draw.chance.pick(&urn);
@@ -82,6 +82,9 @@ impl Generator {
         Script { seed, nodes: draw.roles.len(), steps }
     }
 }
+
+/// The file that a host deletes in the directory of guests, some seconds before it invites one.
+pub(crate) const FLEETING: &str = "fleeting";
 
 /// As what a machine enters the first space.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -238,12 +241,24 @@ impl Draw {
         actions
     }
 
-    /// Returns the actions by which another guest comes, when the directory has a past.
-    fn second_guest(&mut self) -> Vec<Action> {
+    /// Returns the steps by which another guest comes, when the directory has a past.
+    fn second_guest(&mut self) -> Vec<Step> {
         self.roles.push(Role::Guest);
-        let inviter = self.one(&[Role::Device]);
-        let rest = self.chance.one_in(2).then_some(Action::Rest);
-        rest.into_iter().chain([self.admission(inviter, self.roles.len() - 1, 0)]).collect()
+        let (node, guest) = (self.one(&[Role::Device]), self.roles.len() - 1);
+        let (rests, space, path) = (self.chance.one_in(2), 0, format!("{GUEST_DIR}/{FLEETING}"));
+        let join = self.admission(node, guest, space);
+        if rests {
+            return [Action::Rest, join].map(|action| Step { after_ms: 0, action }).into();
+        }
+        // The inviter has met nobody since its start.
+        let actions = [
+            Action::Partition { sides: 1 << node | 1 << guest },
+            Action::Kill { node, down_ms: 100 },
+            Action::Write { node, space, path: path.clone(), len: 100 },
+            Action::Delete { node, space, path },
+            join,
+        ];
+        actions.map(|action| Step { after_ms: 10_000, action }).into()
     }
 
     fn admission(&mut self, inviter: usize, node: usize, space: usize) -> Action {

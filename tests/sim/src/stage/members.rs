@@ -1,11 +1,14 @@
 //! How machines enter spaces, and how they are put out.
 
+use std::collections::BTreeSet;
+
 use cs_proto::api::{Access, Call, InviteWith, LastCopiesQuery, Reply, Request, Response};
 use cs_proto::build;
 
 use super::{Stage, dir};
 use crate::Means;
-use crate::generator::{GUEST_DIR, GUEST_SPACE};
+use crate::generator::{FLEETING, GUEST_DIR, GUEST_SPACE};
+use crate::model::Mark;
 
 /// What a machine is in a space.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -77,7 +80,8 @@ impl Stage {
             Newcomer::OfPart(_) => {
                 let Some(path) = self.dir_of_guests(inviter) else { return false };
                 self.model.note_guests(self.world.unix_ms(inviter));
-                self.model.past_of_guests.entry(node).or_insert_with(|| self.model.past.clone());
+                let past = &self.model.past | &self.just_deleted(inviter);
+                self.model.past_of_guests.entry(node).or_insert(past);
                 let (path, access) = (Some(path), Access::Write);
                 Request::InviteWith(InviteWith { space, path, access, expires_s, ..InviteWith::default() })
             }
@@ -86,6 +90,14 @@ impl Stage {
         self.model.has_newcomer = true;
         self.pending.push((inviter, command, Then::Join { node, space: entered, newcomer }));
         true
+    }
+
+    /// Returns what a device has deleted just before its invitation, unless a fault has hidden that from it.
+    fn just_deleted(&self, inviter: usize) -> BTreeSet<Mark> {
+        let is_blind = self.unscanned.contains(&inviter)
+            || ["FailFolders", "FillDisk", "Sleep"].iter().any(|action| self.done.contains(*action));
+        let deleted = self.model.saves.iter().filter(|(_, it)| it.is_replaced && it.path.ends_with(FLEETING));
+        deleted.filter(|_| !is_blind).map(|(mark, _)| mark.clone()).collect()
     }
 
     /// Returns the name that the directory of guests has on a device. `None` if it has guests, and is not there.
