@@ -297,3 +297,18 @@ fn revoke_names_the_pieces_for_which_no_other_keeper_has_room() {
     world.run_for(MINUTE).unwrap();
     assert!(retire(&mut world, 2).contains("No other keeper could take 1 shard"));
 }
+
+#[test]
+fn a_copy_that_arrives_during_a_check_does_not_count_without_its_proof() {
+    let (mut world, _) = cs_sim::scene::world_of(31, &[cs_proto::api::Access::Write]);
+    put(&mut world, 0, "old", &[1; 3_000]);
+    world.converge(MINUTE).unwrap();
+    let check = Call::Check(build!(CheckQuery { sample_ppm: ALL }));
+    let Some(Ok(Response::Check(progress))) = world.call_now(0, check) else { panic!("no progress") };
+    put(&mut world, 0, "new", &[2; 1_000]);
+    world.run_for(10 * SECOND).unwrap();
+    let answer = world.call_now(0, Call::ContinueCheck(progress.ticket));
+    let Some(Ok(Response::Check(progress))) = answer else { panic!("no progress") };
+    let safety = progress.safety.unwrap();
+    assert_eq!((safety.bytes - of(&world, &safety, 1).bytes, safety.only_here), (1_000, 1));
+}

@@ -8,6 +8,7 @@ use cs_identity::{NodeId, OpId};
 use crate::backup::{BackupId, recoverable};
 use crate::base::context::Context;
 use crate::history::copies::View;
+use crate::history::copies::checks::Check;
 use crate::history::copies::items::Item;
 
 /// The members whose reports count.
@@ -182,10 +183,13 @@ impl Account {
             let size = item.size.max(u64::from(!device.missing_epochs.is_disjoint(&epochs)));
             if view.checks.is_disproved(device.id, version) {
                 copies.disproved.push(device.id);
-            } else if device.has(item.clock, size)
-                || view.check.is_some_and(|it| it.has_proved(&device.id, &version))
-            {
+            } else if view.check.is_some_and(|it| it.has_proved(&device.id, &version)) {
                 copies.devices.push(device.id);
+            } else if device.has(item.clock, size) {
+                // A copy that has arrived during the check was not asked for.
+                let needs_proof =
+                    item.size > 0 && device.id != cx.me && view.check.is_some_and(Check::reads_all);
+                copies.devices.extend((!needs_proof).then_some(device.id));
             } else if device.lacking.is_some() {
                 copies.perhaps.push(device.id);
             }

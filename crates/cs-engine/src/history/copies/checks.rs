@@ -286,6 +286,10 @@ impl Check {
         self.keepers.iter().any(|(id, it)| it.has_lost && keepers.contains(id))
     }
 
+    pub(super) fn reads_all(&self) -> bool {
+        self.share >= 1.0
+    }
+
     pub(super) fn has_proved(&self, device: &NodeId, version: &OpId) -> bool {
         let prover = self.proving.as_ref().and_then(|proving| proving.devices.get(device));
         prover.is_some_and(|prover| prover.proved.contains(version))
