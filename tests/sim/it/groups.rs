@@ -361,6 +361,35 @@ fn a_device_that_joins_during_a_conflict_gets_a_side_that_is_at_hand_and_then_th
 }
 
 #[test]
+fn a_device_that_was_away_gets_a_side_too() {
+    let mut world = devices(46, &[Access::Write; 2]);
+    world.kill(2);
+    let first = |it: &mut Device<'_>| (it.remove("p/file1"), it.commit(2), it.checkpoint(2)).2;
+    apart(&mut world, first, |it| (it.commit(3), it.log(3)).1);
+    world.kill(1);
+    world.start_after(2, SECOND);
+    world.run_for(90 * SECOND).unwrap();
+    let mut device = Device(&mut world, 2);
+    assert_eq!(device.reachable("p/.git/refs/heads"), BTreeSet::from([1, 2]));
+    assert_eq!(["p/file1", "p/file2", "p/file3"].map(|it| device.text(it).is_some()), [false, true, false]);
+    assert_eq!(device.database("db"), (2, None));
+    assert_eq!(device.conflicts(), ["db", "p/.git"]);
+}
+
+#[test]
+fn a_new_device_gets_a_repository_whose_waiting_hook_is_on_no_connected_device() {
+    for is_in_conflict in [false, true] {
+        let mut world = devices(47, &[Access::Write]);
+        let second = |it: &mut Device<'_>| (it.put("p/.git/hooks/pre-commit", "program"), it.commit(3)).1;
+        apart(&mut world, |it| is_in_conflict.then(|| it.commit(2)).unwrap_or_default(), second);
+        world.kill(1);
+        let newcomer = newcomer(&mut world, 0);
+        let (main, device) = (Device(&mut world, 0).text(MAIN), Device(&mut world, newcomer));
+        assert_eq!([device.text(MAIN), device.text("p/.git/hooks/pre-commit")], [main, None]);
+    }
+}
+
+#[test]
 fn a_conflict_holds_only_the_files_of_its_sides_also_for_a_device_that_joins() {
     let mut world = devices(44, &[Access::Write]);
     apart(&mut world, |it| it.commit(2), |it| it.commit(3));

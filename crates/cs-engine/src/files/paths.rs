@@ -280,11 +280,6 @@ impl Paths {
         self.get(path).is_stranded()
     }
 
-    /// Whether a path has an edit that the next scan reports.
-    pub(crate) fn has_unscanned(&self) -> bool {
-        !self.flagged(Flag::Edited).is_empty()
-    }
-
     pub(crate) fn has_stranded(&self) -> bool {
         !self.flagged(Flag::Stranded).is_empty()
     }

@@ -123,7 +123,13 @@ impl Transfers {
     /// Notes the paths whose content no connected device has, unless `tree` no longer wants that
     /// content there. Drops the chunks that no path needs. Returns whether any chunks were parked
     /// since the last call.
-    pub(crate) fn note_stranded(&mut self, paths: &mut Paths, tree: &Tree, groups: &Groups) -> bool {
+    pub(crate) fn note_stranded(
+        &mut self,
+        now: Duration,
+        paths: &mut Paths,
+        tree: &Tree,
+        groups: &mut Groups,
+    ) -> bool {
         let parked = self.fetch.take_parked();
         if !parked.is_empty() {
             let is_parked =
@@ -134,6 +140,7 @@ impl Transfers {
                     tree.wanted(&path).is_some_and(|wanted| paths.get(&path).is_applying(&wanted));
                 if is_newest || groups.fetches_side(&path) {
                     paths.edit(&path, |state| state.transfer.iter_mut().for_each(|it| it.is_stranded = true));
+                    groups.note_stranded(now, &path);
                 } else {
                     paths.cancel(&path);
                 }

@@ -339,8 +339,12 @@ impl Space {
         let keepers = self.keepers.as_peer(&self.replica, &self.links);
         let Some(asks) = self.files.transfers.assign(cx, &self.links, keepers) else { return };
         self.send_asks(cx, asks);
-        while self.files.transfers.note_stranded(&mut self.files.paths, &self.tree, &self.files.groups) {
-            self.files.groups.doubt_waits(cx.now);
+        while self.files.transfers.note_stranded(
+            cx.now,
+            &mut self.files.paths,
+            &self.tree,
+            &mut self.files.groups,
+        ) {
             groups::take_back_lost(self, cx);
             self.apply_unsettled(cx);
         }

@@ -59,7 +59,9 @@ impl Groups {
     /// get a file.
     pub(crate) fn count_undecided(&self, view: View<'_>) -> (usize, u64) {
         let (mut paths, mut files) = (0, 0);
-        for members in self.conflicts().filter_map(|root| self.members(view, root)) {
+        let at_rest =
+            self.conflicts().filter(|root| self.progress.get(root).is_none_or(|it| !it.first_side.is_due()));
+        for members in at_rest.filter_map(|root| self.members(view, root)) {
             for (_, node, _) in members.unsettled() {
                 paths += 1;
                 files += node.winner().map_or(0, |head| Totals::of(&head.content).files);

@@ -1,6 +1,6 @@
-//! Gives one side of a conflict to a folder that lacks the group, as after a join (NODE-60).
+//! Gives one side of a conflict to a folder that has none, as after a join or an absence (NODE-60).
 //!
-//! Files are only added. The folder then equals that of a device which had synced with this side.
+//! The folder then equals that of a device which had synced with this side, and had not heard of the others.
 
 use cs_folder::{Content, RelPath};
 use cs_identity::OpId;
@@ -11,7 +11,7 @@ use crate::files::groups::ledger::Sealed;
 use crate::files::groups::parking::Fact;
 use crate::files::groups::plan::{Change, GroupWait, order};
 use crate::files::groups::review::Review;
-use crate::files::groups::sides::{content, has_same_data};
+use crate::files::groups::sides::has_same_data;
 use crate::files::groups::{Groups, Members};
 use crate::files::plan::Plan;
 use crate::files::reasons::Intent;
@@ -25,11 +25,24 @@ pub(super) struct FirstSide {
     stranded: Vec<OpId>,
 }
 
+impl FirstSide {
+    pub(super) fn is_due(&self) -> bool {
+        self.chosen.is_some()
+    }
+
+    /// Notes that a part of the chosen side is on no connected device. Returns whether that is new.
+    pub(super) fn note_stranded(&mut self) -> bool {
+        let new = self.chosen.filter(|id| !self.stranded.contains(id));
+        self.stranded.extend(new);
+        new.is_some()
+    }
+}
+
 impl Groups {
     /// Whether the folder is getting a side of the group that a path belongs to.
     pub(crate) fn fetches_side(&self, path: &RelPath) -> bool {
         let progress = self.roots.find(path).and_then(|(root, ..)| self.progress.get(root));
-        progress.is_some_and(|it| it.first_side.chosen.is_some())
+        progress.is_some_and(|it| it.first_side.is_due())
     }
 }
 
@@ -45,15 +58,17 @@ impl Review<'_, '_> {
         let side = self.choose_side(cx, sides);
         self.progress.first_side.chosen = side.map(|it| it.id);
         let Some(side) = side else { return false };
+        self.spare_unsaved(cx, false);
         // A side has all versions of its author, also the first ones of the next change.
-        match unfinished.map_or_else(|| self.additions(cx, side), Err) {
+        match unfinished.map_or_else(|| self.changes_to(cx, side), Err) {
             Ok(changes) if changes.is_empty() => {
                 self.progress.reach(side.state());
                 self.progress.first_side = FirstSide::default();
                 return false;
             }
             Ok(changes) => {
-                self.advance(cx, order(changes), Some(side), (None, false), is_calm);
+                let batch = order(self.progress.without_stranded(changes));
+                self.advance(cx, batch, Some(side), (None, false), is_calm);
                 self.progress.hold.get_or_insert((GroupWait::Rest, cx.now));
             }
             Err(hold) => self.wait(cx, hold),
@@ -61,44 +76,47 @@ impl Review<'_, '_> {
         true
     }
 
-    /// Returns the newest side that fits the folder. One whose content is at hand comes first.
-    fn choose_side<'s>(&mut self, cx: &Context, sides: &[&'s Sealed]) -> Option<&'s Sealed> {
-        let (members, paths) = (self.members, &self.planner.files.paths);
-        let here = self.progress.here()?.changes.clone();
-        let has_state = here.iter().next().is_some()
-            && members.kind.anchor(members.root).is_some_and(|anchor| members.has_on_disk(cx, &anchor));
-        if has_state && self.progress.first_side.chosen.is_none() || members.is_cut() {
+    /// Returns the newest side that follows what the folder has. One whose content is at hand comes first.
+    fn choose_side<'s>(&self, cx: &Context, sides: &[&'s Sealed]) -> Option<&'s Sealed> {
+        let (members, here) = (self.members, &self.progress.here()?.changes);
+        let has_side = sides.iter().any(|side| side.state().changes == *here);
+        if has_side || members.is_cut() || members.has_draft() || !self.refused().is_empty() {
             return None;
         }
-        let FirstSide { chosen, stranded } = &mut self.progress.first_side;
-        if self.progress.staged.permits().iter().any(|it| paths.is_stranded(it.path())) {
-            stranded.extend(chosen.filter(|id| !stranded.contains(id)));
-        }
+        let is_next = |side: &&Sealed| {
+            side.author != cx.me
+                && side.state().changes.includes(here)
+                && self.rescue_label(cx, Some(side)).is_none()
+                && members.exists_on(cx, side)
+                && members.can_reach(cx, side)
+        };
+        let FirstSide { chosen, stranded } = &self.progress.first_side;
         let rank = |side: &&Sealed| {
             let is_connected = self.reader.read(cx, Fact::HasAllFrom(side.author));
             (!stranded.contains(&side.id), is_connected, Some(side.id) == *chosen, side.changed_ms(), side.id)
         };
-        let is_ahead = |side: &&Sealed| side.state().changes.includes(&here) && side.state().changes != here;
-        let later = sides.iter().copied().filter(is_ahead);
-        later.filter(|side| members.exists_on(cx, side) && members.fits(cx, side)).max_by_key(rank)
+        sides.iter().copied().filter(is_next).max_by_key(rank)
     }
 
-    /// Returns the files of a side that the folder lacks, or why it cannot get them now.
-    fn additions(&mut self, cx: &Context, side: &Sealed) -> Result<Vec<Change>, GroupWait> {
+    /// Returns the changes that give the folder a side, or why it cannot get that now.
+    fn changes_to(&mut self, cx: &Context, side: &Sealed) -> Result<Vec<Change>, GroupWait> {
         let Self { members, planner, .. } = *self;
         let (mut changes, mut hold) = (Vec::new(), None);
         members.visit(members.whole(), |path, node, role| {
-            // Other working files arrive by themselves.
-            let is_held =
-                || role != Role::Working || node.heads().iter().any(|it| members.ledger.is_of_a_change(it));
-            if members.has_on_disk(cx, &path) || !planner.tree.selection().keeps(&path) || !is_held() {
+            let due = members.first_version(cx, side, &path, node);
+            let due = due.filter(|head| members.is_due(cx, (&path, node, role), head));
+            let (Some(head), Some((_, step))) = (due, members.part(&path)) else { return };
+            let intent = if head.content == Content::Deleted { Intent::Upkeep } else { Intent::Member };
+            if intent == Intent::Upkeep && self.progress.untracked.contains(&path) {
                 return;
             }
-            let head =
-                members.first_version(cx, side, &path, node).filter(|it| it.content != Content::Deleted);
-            let (Some(head), Some((_, step))) = (head, members.part(&path)) else { return };
-            match planner.plan_node(Intent::Member, &path, &node.with_only(head)) {
-                Plan::Permit(permit) => changes.push(Change { permit, step, replaces_journal: false }),
+            match planner.plan_node(intent, &path, &node.with_only(head)) {
+                Plan::Permit(permit) => {
+                    self.effects
+                        .accepted
+                        .extend((intent == Intent::Upkeep && node.is_gone()).then_some(path));
+                    changes.push(self.change(cx, permit, step));
+                }
                 Plan::Wait(wait) if role != Role::Working && !planner.files.paths.get(&path).is_spare() => {
                     hold = Some((wait, path));
                 }
@@ -127,20 +145,47 @@ impl Members<'_> {
         }
     }
 
-    fn has_on_disk(&self, cx: &Context, path: &RelPath) -> bool {
-        self.view.content_on_disk(cx, path).is_some_and(|it| it != Content::Deleted)
+    /// Whether the version of a side is to replace what the folder has.
+    fn is_due(&self, cx: &Context, (path, node, role): (&RelPath, &PathNode, Role), version: &Head) -> bool {
+        let is_deletion = version.content == Content::Deleted;
+        let here = self.view.content_on_disk(cx, path).unwrap_or(Content::Deleted);
+        if here.same_data(&version.content) || !self.view.tree.selection().keeps(path) {
+            return false;
+        }
+        let is_older =
+            || here == Content::Deleted && node.on_disk.is_empty() || self.follows(cx, version, node);
+        match role {
+            Role::State | Role::Note => !is_deletion || self.is_upkeep(version),
+            // The other sides may need an object that this one has dropped.
+            Role::Object | Role::Setting => !is_deletion && is_older(),
+            // Other working files arrive by themselves.
+            Role::Working => {
+                node.heads().iter().any(|head| self.ledger.is_of_a_change(head))
+                    && (!is_deletion || node.is_gone() && self.is_upkeep_at(path))
+                    && is_older()
+            }
+        }
     }
 
-    /// Whether all that the folder has of the state is of this side.
-    fn fits(&self, cx: &Context, side: &Sealed) -> bool {
-        let mut fits = true;
+    /// Whether a version follows one that the folder has.
+    fn follows(&self, cx: &Context, version: &Head, node: &PathNode) -> bool {
+        let past = self.view.past_of(cx, version.id);
+        node.on_disk.iter().any(|id| past.contains(id))
+    }
+
+    /// Whether the folder has only parts of the state that a side has too, or that its program has replaced.
+    fn can_reach(&self, cx: &Context, side: &Sealed) -> bool {
+        let mut can_reach = true;
         self.visit(self.kind.inner(self.root), |path, node, role| {
-            if fits && role == Role::State && self.has_on_disk(cx, &path) {
+            if can_reach && role == Role::State && !node.on_disk.is_empty() {
                 let (here, own) =
                     (self.view.content_on_disk(cx, &path), self.version_of(cx, side, &path, node));
-                fits = has_same_data(here.as_ref(), Some(content(&own)));
+                let is_replaced =
+                    |own: &Head| self.is_due(cx, (&path, node, role), own) && self.follows(cx, own, node);
+                can_reach = has_same_data(here.as_ref(), own.as_ref().map(|it| &it.content))
+                    || own.as_ref().is_some_and(is_replaced);
             }
         });
-        fits
+        can_reach
     }
 }

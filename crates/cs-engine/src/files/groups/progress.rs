@@ -13,7 +13,7 @@ use crate::files::groups::first_side::FirstSide;
 use crate::files::groups::kinds::Role;
 use crate::files::groups::ledger::Sealed;
 use crate::files::groups::marks::{Seal, State, device, seals_path};
-use crate::files::groups::plan::GroupWait;
+use crate::files::groups::plan::{Change, GroupWait};
 use crate::files::groups::refs::Refs;
 use crate::files::groups::review::{PACE, Sealing};
 use crate::files::paths::Flag;
@@ -47,6 +47,8 @@ pub(super) struct Progress {
     pub(super) sides: Vec<OpId>,
     pub(super) refs: Option<Refs>,
     pub(super) first_side: FirstSide,
+    /// The hooks and settings that no connected device had. They follow when the rest is in place.
+    pub(super) stranded: BTreeSet<RelPath>,
     /// Since when the states have diverged without needing a person.
     pub(super) diverged_at: Option<Duration>,
     pub(super) look_at: Duration,
@@ -106,6 +108,15 @@ impl Progress {
         {
             cx.store.put_local(&key(space, root), &bytes);
         }
+    }
+
+    /// Leaves the stranded settings out of a batch that has anything else.
+    pub(super) fn without_stranded(&self, mut changes: Vec<Change>) -> Vec<Change> {
+        let is_stranded = |change: &Change| self.stranded.contains(change.permit.path());
+        if !changes.iter().all(is_stranded) {
+            changes.retain(|change| !is_stranded(change));
+        }
+        changes
     }
 
     pub(super) fn wait(&mut self, now: Duration, hold: GroupWait) {
@@ -224,6 +235,22 @@ impl Groups {
         }
     }
 
+    /// Notes that no connected device has the content for a path. Its group may do without it, or take another side.
+    pub(in crate::files) fn note_stranded(&mut self, now: Duration, path: &RelPath) {
+        let Some((root, _, (role, _))) = self.roots.find(path).filter(|_| self.is_staged(path)) else {
+            return;
+        };
+        let root = root.clone();
+        let progress = self.progress.or_default(&root);
+        let is_news = match role {
+            Role::Setting => progress.stranded.insert(path.clone()),
+            _ => progress.first_side.note_stranded(),
+        };
+        if is_news {
+            self.look_after(now, &root, PACE);
+        }
+    }
+
     fn look_after(&mut self, now: Duration, root: &RelPath, wait: Duration) {
         self.wake(root.clone());
         self.progress.or_default(root).look_at = now + wait;
@@ -321,7 +348,7 @@ impl Files {
             (Phase::Placing(_, state), Event::Placed { is_complete: true, .. }) => {
                 state.iter().for_each(|state| progress.reach(state));
                 (progress.staged, progress.hold) = (Staged::default(), None);
-                progress.first_side = FirstSide::default();
+                (progress.first_side, progress.stranded) = Default::default();
                 Phase::Idle
             }
             _ => {

@@ -162,7 +162,7 @@ pub(super) struct Effects {
     is_at_rest: bool,
     pub(super) actions: Vec<Action>,
     /// Deletions that need no decision of the guard, and those that do.
-    accepted: Vec<RelPath>,
+    pub(super) accepted: Vec<RelPath>,
     submitted: Vec<RelPath>,
     /// Deletions that were accepted, and need a decision after all.
     doubted: Vec<RelPath>,
@@ -328,7 +328,7 @@ impl Review<'_, '_> {
             return false;
         }
         let batch = match self.gather(cx, tip) {
-            Ok(changes) => order(changes),
+            Ok(changes) => order(self.progress.without_stranded(changes)),
             Err(hold) => {
                 self.wait(cx, hold);
                 return false;
@@ -392,7 +392,7 @@ impl Review<'_, '_> {
 
     /// Takes the files that git could not give back out of the change. If this folder's side `is_overruled`,
     /// they are written again. Otherwise the guard decides about their deletion. Returns whether there were any.
-    fn spare_unsaved(&mut self, cx: &Context, is_overruled: bool) -> bool {
+    pub(super) fn spare_unsaved(&mut self, cx: &Context, is_overruled: bool) -> bool {
         let files = std::mem::take(&mut self.progress.unsaved);
         let is_gone = |dir: &RelPath| self.planner.tree.node(dir).is_some_and(|node| node.is_gone());
         let dirs = files.iter().flat_map(RelPath::ancestors).filter(is_gone);
@@ -504,7 +504,7 @@ impl Review<'_, '_> {
 
     /// Returns the changes that undo what a program did here without the right to share it. Its
     /// journal or branch would not fit the new state.
-    fn refused(&self) -> Vec<Change> {
+    pub(super) fn refused(&self) -> Vec<Change> {
         let undo = |(path, _): (&RelPath, _)| {
             let (_, step) = self.members.part(path).filter(|(role, _)| *role == Role::State)?;
             let permit = self.planner.plan(Intent::Restore, path).permit()?;
@@ -517,7 +517,7 @@ impl Review<'_, '_> {
         self.planner.files.paths.refused().filter_map(undo).collect()
     }
 
-    fn change(&self, cx: &Context, permit: Permit, step: Step) -> Change {
+    pub(super) fn change(&self, cx: &Context, permit: Permit, step: Step) -> Change {
         let differs = |old: Content| old != Content::Deleted && !old.same_bytes(permit.content());
         let replaces_journal = step == Step::Journal
             && self.members.view.content_on_disk(cx, permit.path()).is_some_and(differs);
@@ -525,7 +525,7 @@ impl Review<'_, '_> {
     }
 
     /// Returns the name for the branches of this folder, if they have lost a conflict.
-    fn rescue_label(&self, cx: &Context, tip: Option<&Sealed>) -> Option<String> {
+    pub(super) fn rescue_label(&self, cx: &Context, tip: Option<&Sealed>) -> Option<String> {
         let here = self.progress.here().filter(|_| self.members.kind == Kind::Git)?;
         // An own change that lost may be a decision, which came after the commits in this folder.
         let is_lost = |(by, clock): &(_, u64)| {
