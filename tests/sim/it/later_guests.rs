@@ -218,6 +218,32 @@ fn nor_of_one_that_had_closed_the_directory_without_guests() {
     assert_eq!(of_guest(&world, LATER, "same").as_deref(), Some("first"));
 }
 
+#[test]
+fn a_new_guest_gets_no_file_that_was_deleted_just_before() {
+    for is_by_other_host in [false, true] {
+        let (mut world, part) = world(16, &["deleted", "same"]);
+        let host = add_host(&mut world);
+        let ticket = invite(&mut world, None).invitation;
+        if is_by_other_host {
+            world.ask(host, Request::Leave { space: Some(part.clone()) }).unwrap().unwrap();
+            world.run_for(Duration::from_secs(20)).unwrap();
+            world.kill(0);
+            world.start_after(0, Duration::from_secs(5));
+            Device(&mut world, host).remove("p/deleted");
+            world.run_for(Duration::from_secs(5)).unwrap();
+        } else {
+            // The watcher reports nothing.
+            world.edit(0, "/d", &[], |vfs| vfs.remove_all(&path("p/deleted")));
+        }
+        world
+            .ask(LATER, Request::Join { ticket, folder: Some("/g".into()), limit_s: None })
+            .unwrap()
+            .unwrap();
+        world.run_for(Duration::from_secs(60)).unwrap();
+        assert_eq!(changes(&mut world, LATER, &part), ["same"], "{is_by_other_host}");
+    }
+}
+
 fn join_after_lonely_start(mut world: World, part: &str) {
     (0..world.len()).filter(|node| *node != LATER).for_each(|node| world.kill(node));
     world.start_after(0, Duration::ZERO);

@@ -525,6 +525,7 @@ impl Node {
             .chain(self.limits.renew_at)
             .chain(self.pause_ends_at())
             .chain(self.deferred.iter().map(|one| one.until))
+            .chain(self.welcome_timeout())
             .chain(self.gatherings.timeout())
             .chain(self.waits.timeout())
             .min()

@@ -38,7 +38,7 @@ use crate::replica::Replica;
 use crate::replica::replication::census::is_counted;
 use crate::replica::replication::{Link, credentials};
 use crate::space::Space;
-use crate::space::guests::{bridge, present};
+use crate::space::guests::{bridge, present, welcome};
 
 /// A connected peer.
 #[derive(Debug)]
@@ -516,7 +516,7 @@ impl Node {
     fn on_redeem(&mut self, peer: NodeId, id: &[u8; 16], proof: &[u8; 32], purpose: Option<Purpose>) {
         let Some(exporter) = self.peers.get(&peer).map(|p| p.exporter) else { return };
         match self.invitations.redeem(&self.cx, peer, &exporter, id, proof) {
-            Ok(invitation) => self.welcome(peer, invitation, Vec::new(), purpose),
+            Ok(invitation) => self.welcome(peer, invitation, Vec::new(), purpose, self.cx.now),
             Err(why) => self.refuse(peer, why),
         }
     }
@@ -550,7 +550,7 @@ impl Node {
 
     fn on_code_proof(&mut self, peer: NodeId, proof: &[u8], purpose: Option<Purpose>) {
         match self.invitations.finish(&mut self.cx, peer, proof) {
-            Ok((invitation, mine)) => self.welcome(peer, invitation, mine, purpose),
+            Ok((invitation, mine)) => self.welcome(peer, invitation, mine, purpose, self.cx.now),
             Err(why) => {
                 if why == Refusal::Unknown {
                     self.cx.event(Event::CodeBurned { peer });
@@ -561,10 +561,17 @@ impl Node {
     }
 
     /// Admits the device that showed a valid invitation or code.
-    fn welcome(&mut self, peer: NodeId, invitation: Invitation, proof: Vec<u8>, purpose: Option<Purpose>) {
+    fn welcome(
+        &mut self,
+        peer: NodeId,
+        invitation: Invitation,
+        proof: Vec<u8>,
+        purpose: Option<Purpose>,
+        since: Duration,
+    ) {
         let invited = invitation.space();
-        if self.spaces.get_mut(&invited).is_some_and(|space| !present::end_past(&mut self.cx, space)) {
-            let waiting = welcoming::Waiting { invitation: invitation.id(), proof, purpose };
+        if !welcome::prepare(&mut self.cx, &mut self.spaces, invited, since) {
+            let waiting = welcoming::Waiting { invitation: invitation.id(), proof, purpose, since };
             self.peers.entry(peer).and_modify(|known| known.waiting = Some(waiting));
             return;
         }
@@ -591,12 +598,21 @@ impl Node {
         self.announce_codes();
     }
 
+    /// Returns when a waiting device stops waiting for other members.
+    pub(crate) fn welcome_timeout(&self) -> Option<Duration> {
+        let ends = self
+            .peers
+            .values()
+            .filter_map(|peer| Some(peer.waiting.as_ref()?.since + welcome::MEMBERS_LIMIT));
+        ends.filter(|end| *end > self.cx.now).min()
+    }
+
     /// Tries again to admit the devices that have had to wait.
     pub(crate) fn welcome_waiting(&mut self) {
         let all = self.peers.iter_mut().filter_map(|(peer, known)| Some((*peer, known.waiting.take()?)));
-        for (peer, welcoming::Waiting { invitation, proof, purpose }) in Vec::from_iter(all) {
+        for (peer, welcoming::Waiting { invitation, proof, purpose, since }) in Vec::from_iter(all) {
             match self.invitations.usable(&self.cx, &peer, &invitation) {
-                Ok(invitation) => self.welcome(peer, invitation, proof, purpose),
+                Ok(invitation) => self.welcome(peer, invitation, proof, purpose, since),
                 Err(why) => self.refuse(peer, why),
             }
         }

@@ -252,9 +252,9 @@ impl Draw {
         }
         // The inviter has met nobody since its start.
         let actions = [
+            Action::Write { node, space, path: path.clone(), len: 100 },
             Action::Partition { sides: 1 << node | 1 << guest },
             Action::Kill { node, down_ms: 100 },
-            Action::Write { node, space, path: path.clone(), len: 100 },
             Action::Delete { node, space, path },
             join,
         ];

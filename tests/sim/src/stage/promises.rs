@@ -8,7 +8,7 @@ use cs_proto::api::{Conflict, PastEntry, Reply, Request};
 
 use super::members::Role;
 use super::{Stage, dir};
-use crate::generator::{GUEST_SPACE, guest_dir_of};
+use crate::generator::{FLEETING, GUEST_SPACE, guest_dir_of};
 use crate::model::{FolderId, Mark, Save, is_for_owner, marks, may_be_ignored};
 use crate::rewind::Preview;
 use crate::{Breach, Violation, programs};
@@ -132,7 +132,10 @@ impl Stage {
         for (guest, past) in self.model.past_of_guests.clone().into_iter().filter(|it| !it.1.is_empty()) {
             for (space, entry) in self.history(guest).into_iter().filter(|it| it.0 == part) {
                 let bytes = self.world.cat(guest, &space, &entry.path, &entry.id)?;
-                if marks(&bytes.unwrap_or_default()).iter().any(|mark| past.contains(mark)) {
+                // Its content is nowhere, but its name must not show either.
+                let is_fleeting = entry.path == FLEETING
+                    && past.iter().any(|it| self.model.saves[it].path.ends_with(FLEETING));
+                if is_fleeting || marks(&bytes.unwrap_or_default()).iter().any(|mark| past.contains(mark)) {
                     return Err(
                         Breach::GuestGotMore.at(guest, &format!("{}, from before it came", entry.path))
                     );

@@ -1,5 +1,7 @@
 //! Admits a device that has proved an invitation or a code (NODE-6).
 
+use std::time::Duration;
+
 use cs_identity::{NodeId, SpaceId};
 use cs_proto::api::Access;
 use cs_proto::wire::{
@@ -35,13 +37,14 @@ impl Denial {
     }
 }
 
-/// A proved invitation whose space does not admit anybody yet.
+/// A proved invitation, until its space can admit the device.
 #[derive(Debug)]
 pub(crate) struct Waiting {
     pub(crate) invitation: [u8; 16],
     /// This device's proof that it knows the code.
     pub(crate) proof: Vec<u8>,
     pub(crate) purpose: Option<Purpose>,
+    pub(crate) since: Duration,
 }
 
 /// A device that has proved an invitation.

@@ -34,6 +34,13 @@ pub(crate) struct Filter {
     compared: Option<[usize; 11]>,
 }
 
+impl Filter {
+    /// Whether a changed file waits for the outer folder to look at it.
+    pub(super) fn is_surveying(&self) -> bool {
+        !self.surveys.is_empty()
+    }
+}
+
 /// Takes the changes that must wait out of an event of a folder.
 pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event: &mut Event) {
     same_files::note(cx, spaces, id, event);
@@ -86,12 +93,14 @@ pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event
         unseen.into_iter().filter_map(|change| survey_outside(cx, spaces, part, &change.path)),
     );
     let Some(Space { guest_share, files, .. }) = spaces.get_mut(&id) else { return };
+    guest_share.welcome.note(event);
     let filter = &mut guest_share.filter;
     filter.surveys.extend(surveys);
     match event {
         Event::Renamed { .. } => filter.renamed = renamed,
         Event::Changed { .. } => filter.renamed.clear(),
         Event::Opened => {
+            filter.surveys.clear();
             filter.surveyed.clear();
             guest_share.compared = 0;
         }
@@ -138,10 +147,14 @@ fn is_unseen_outside(
 fn survey_outside(cx: &mut Context, spaces: &Spaces, part: &Space, path: &RelPath) -> Option<(u64, RelPath)> {
     let place = part.guest_share.place()?;
     let outer = spaces.get(&place.outer).filter(|outer| outer.files.is_open())?;
-    // Groups count their tickets from 0.
-    let ticket = u64::from_le_bytes(*cx.random().first_chunk()?) | 1 << 63;
+    let ticket = new_ticket(cx);
     outer.files.send(cx, Instruction::survey(ticket, vec![Some(place.outside(path)?)]));
     Some((ticket, path.clone()))
+}
+
+/// Returns the number for a survey. Groups count theirs from 0.
+pub(super) fn new_ticket(cx: &mut Context) -> u64 {
+    u64::from_le_bytes(*cx.random().first_chunk().expect("32 bytes")) | 1 << 63
 }
 
 /// Takes the end of a survey by the folder of a space. That of the outer space comes first, and then that of the part.

@@ -228,7 +228,7 @@ fn mind_folder(cx: &mut Context, part: &mut Space, others: &Spaces) {
             }
     };
     let is_wanted =
-        part.guest_share.has_guests || cx.now < part.guest_share.guest_expected_until || !is_adopted;
+        part.guest_share.has_guests || cx.now < part.guest_share.welcome.open_until || !is_adopted;
     if part.files.dir.is_some() {
         if is_adopted && (!is_wanted || !is_kept || !is_there && part.files.has_failed()) {
             close_folder(cx, part);
@@ -242,7 +242,7 @@ fn mind_folder(cx: &mut Context, part: &mut Space, others: &Spaces) {
     let is_member = !part.replica.keys.is_empty() && part.ends_at.is_none();
     let top = outer.files.dir.as_deref().filter(|_| is_member && is_readable && is_there && is_kept);
     let dir = top.map(|top| path.place_in(top)).filter(|dir| others.space_in(dir).is_none());
-    part.guest_share.can_open = dir.is_some();
+    part.guest_share.welcome.can_open = dir.is_some();
     if let Some(dir) = dir.filter(|_| is_wanted && is_complete(part)) {
         // The folder is compared with the versions of the part, so these must be here first.
         part.signer.forgot_past();

@@ -28,6 +28,7 @@
 //! | `share` | the state of a part, and how a host that stands by follows its folder |
 //! | `bridge` | makes a part of the whole folder, for devices that cannot follow a successor |
 //! | `present` | gives a new guest the present versions instead of the history |
+//! | `welcome` | brings a part up to date before a guest is admitted |
 //! | `purges` | purges a path in all spaces that have it |
 
 pub(crate) mod apart;
@@ -44,6 +45,7 @@ pub(crate) mod purges;
 pub(crate) mod renames;
 pub(crate) mod same_files;
 pub(crate) mod share;
+pub(crate) mod welcome;
 
 use std::path::{Path, PathBuf};
 

@@ -49,30 +49,8 @@ pub(crate) fn is_for_guests(space: &Space) -> bool {
     space.guest_share.place().is_some_and(|place| place.dir().is_some())
 }
 
-/// Has all that has happened in the directory signed, since a new guest can read what is signed later. Returns
-/// whether that is done. Call it again after each event until then.
-pub(crate) fn end_past(cx: &mut Context, space: &mut Space) -> bool {
-    // A restored device admits nobody.
-    if !is_for_guests(space) || space.signer.check_not_restored().is_err() {
-        return true;
-    }
-    space.guest_share.guest_expected_until = cx.now + ANSWER_LIMIT;
-    if space.files.dir.is_none() {
-        return !space.guest_share.can_open;
-    }
-    if !space.signer.has_caught_up() {
-        // The guest would be the first member that this device meets, and has nothing to return.
-        if space.links.members().next().is_none() && !space.is_new && space.files.joining.ours().is_none() {
-            space.caught_up(cx);
-        }
-        return false;
-    }
-    let is_scanned = !may_have_deletions(space) && !space.files.paths.has_unscanned();
-    is_scanned && space.replica.drafts.len() == 0 && !space.guest_share.awaits_deletion()
-}
-
 /// Whether the folder is being scanned for what has happened to it while the node was stopped.
-fn may_have_deletions(space: &Space) -> bool {
+pub(super) fn may_have_deletions(space: &Space) -> bool {
     space.files.state == FolderState::Opening
         || space.files.is_scanning() && !space.files.is_rebuilding_index()
 }

@@ -15,6 +15,7 @@ use crate::replica::Replica;
 use crate::space::guests::apart::Apart;
 use crate::space::guests::filter::Filter;
 use crate::space::guests::overtaking::Overtaking;
+use crate::space::guests::welcome::Welcome;
 
 /// The key prefix of [`Place`] in the store. The ID of the part follows.
 const PLACE: &[u8] = b"part/";
@@ -82,10 +83,7 @@ pub(crate) struct GuestShare {
     pub(super) apart: Option<Apart>,
     pub(crate) overtaking: Overtaking,
     pub(super) has_guests: bool,
-    /// Until when the folder stays open for a guest that is not admitted yet.
-    pub(super) guest_expected_until: Duration,
-    /// Whether the folder is closed, although this device keeps the directory.
-    pub(super) can_open: bool,
+    pub(super) welcome: Welcome,
     /// A manager of the part that is no longer a member of the outer space.
     pub(super) stranger: Option<NodeId>,
     /// Whether the outer space waits for a decision about a successor. Any host may be the thief.
@@ -166,6 +164,7 @@ impl GuestShare {
         if stands_by != self.stands_by {
             self.unmatched.clear();
             self.compared = 0;
+            self.welcome.survey = None;
         }
         std::mem::replace(&mut self.stands_by, stands_by) && !stands_by
     }

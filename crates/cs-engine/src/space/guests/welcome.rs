@@ -1,0 +1,103 @@
+//! Brings a part up to date before a guest is admitted, since that can read all that is signed later (NODE-165).
+
+use std::time::Duration;
+
+use cs_folder::Event;
+use cs_identity::SpaceId;
+
+use crate::base::context::Context;
+use crate::files::gate::Instruction;
+use crate::space::Space;
+use crate::space::guests::present;
+use crate::space::spaces::Spaces;
+
+/// How long a guest waits for changes of other members, which may be away.
+pub(crate) const MEMBERS_LIMIT: Duration = Duration::from_secs(8);
+
+/// How long a folder stays open for a guest that has asked.
+const OPEN_FOR: Duration = Duration::from_secs(60);
+
+/// What a part does for the guests that wait.
+#[derive(Debug, Default)]
+pub(crate) struct Welcome {
+    /// Until when the folder is open without a guest.
+    pub(super) open_until: Duration,
+    /// Whether the folder is closed, although this device keeps the directory.
+    pub(super) can_open: bool,
+    pub(super) survey: Option<Survey>,
+}
+
+/// The last look at the whole directory. A watcher reports changes late, or never.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Survey {
+    ticket: u64,
+    asked_at: Duration,
+    is_done: bool,
+}
+
+impl Welcome {
+    /// Takes an event of the part's folder.
+    pub(super) fn note(&mut self, event: &Event) {
+        match (event, &mut self.survey) {
+            (Event::Opened, survey) => *survey = None,
+            (Event::Surveyed { ticket }, Some(survey)) => survey.is_done |= survey.ticket == *ticket,
+            _ => {}
+        }
+    }
+}
+
+/// Takes the next step for a device that has waited `since` a time. Returns whether the space can admit it now.
+pub(crate) fn prepare(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, since: Duration) -> bool {
+    // A restored device admits nobody.
+    let is_host = |it: &&Space| present::is_for_guests(it) && it.signer.check_not_restored().is_ok();
+    let Some(part) = spaces.get(&id).filter(is_host) else { return true };
+    if cx.now < since + MEMBERS_LIMIT && awaits_members(spaces, part) {
+        return false;
+    }
+    let part = spaces.get_mut(&id).expect("it was just found");
+    part.guest_share.welcome.open_until = cx.now + OPEN_FOR;
+    if part.files.dir.is_none() {
+        return !part.guest_share.welcome.can_open;
+    }
+    if !part.signer.has_caught_up() {
+        // The guest would be the first member that this device meets, and has nothing to return.
+        if part.links.members().next().is_none() && !part.is_new && part.files.joining.ours().is_none() {
+            part.caught_up(cx);
+        }
+        return false;
+    }
+    !present::may_have_deletions(part)
+        && survey(cx, part, since)
+        && part.replica.drafts.len() == 0
+        && !part.guest_share.filter.is_surveying()
+        && !part.guest_share.awaits_deletion()
+}
+
+/// Whether the outer space may be about to change the directory.
+fn awaits_members(spaces: &Spaces, part: &Space) -> bool {
+    let Some(place) = part.guest_share.place() else { return false };
+    spaces.get(&place.outer).is_some_and(|outer| {
+        !outer.signer.has_caught_up()
+            || outer.links.members().any(|link| link.is_owed())
+            || outer
+                .tree
+                .unsettled_from(Some(place.path.clone()))
+                .next()
+                .is_some_and(|it| place.path.holds(&it.0))
+    })
+}
+
+/// Has the folder look at the directory. Returns whether it has done so since a time.
+fn survey(cx: &mut Context, part: &mut Space, since: Duration) -> bool {
+    // A new index knows of no deletion, and a driver with the frozen messages has no surveys.
+    if !part.files.is_open() || part.files.is_rebuilding_index() || part.files.moves.is_off {
+        return true;
+    }
+    if let Some(survey) = part.guest_share.welcome.survey.filter(|it| it.asked_at >= since) {
+        return survey.is_done;
+    }
+    let ticket = super::filter::new_ticket(cx);
+    part.files.send(cx, Instruction::survey(ticket, vec![None]));
+    part.guest_share.welcome.survey = Some(Survey { ticket, asked_at: cx.now, is_done: false });
+    false
+}
