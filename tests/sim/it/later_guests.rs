@@ -25,10 +25,14 @@ fn world(seed: u64, files: &[&str]) -> (World, String) {
 }
 
 fn invite(world: &mut World, history: Option<bool>) -> Invited {
+    invite_by(world, 0, history)
+}
+
+fn invite_by(world: &mut World, host: usize, history: Option<bool>) -> Invited {
     let (space, path) = (Some("d".to_owned()), Some("p".to_owned()));
     let invite =
         InviteWith { space, path, access: Access::Write, expires_s: 3_600, history, until_unix_ms: None };
-    let Ok(Reply::Invited(invited)) = world.ask(0, Request::InviteWith(invite)).unwrap() else { panic!() };
+    let Ok(Reply::Invited(invited)) = world.ask(host, Request::InviteWith(invite)).unwrap() else { panic!() };
     invited
 }
 
@@ -208,9 +212,7 @@ fn nor_of_one_that_had_closed_the_directory_without_guests() {
     [0, 1].into_iter().for_each(|node| world.kill(node));
     Device(&mut world, host).remove("p/deleted");
     world.run_for(Duration::from_secs(20)).unwrap();
-    let (space, path) = (Some("d".to_owned()), Some("p".to_owned()));
-    let invite = InviteWith { space, path, expires_s: 3_600, ..InviteWith::default() };
-    let Ok(Reply::Invited(invited)) = world.ask(host, Request::InviteWith(invite)).unwrap() else { panic!() };
+    let invited = invite_by(&mut world, host, None);
     let join = Request::Join { ticket: invited.invitation, folder: Some("/g".into()), limit_s: None };
     world.ask(LATER, join).unwrap().unwrap();
     world.run_for(Duration::from_secs(60)).unwrap();
@@ -241,6 +243,30 @@ fn a_new_guest_gets_no_file_that_was_deleted_just_before() {
             .unwrap();
         world.run_for(Duration::from_secs(60)).unwrap();
         assert_eq!(changes(&mut world, LATER, &part), ["same"], "{is_by_other_host}");
+    }
+}
+
+#[test]
+fn nor_one_that_a_second_host_has_deleted_before_it_ever_opened_the_directory() {
+    for is_first_off in [false, true] {
+        let (mut world, _) = world_of(17, &[Access::Manage]);
+        ["p/deleted", "p/same"].into_iter().for_each(|name| put(&mut world, 0, name, b"first"));
+        assert_eq!(world.add_machine(), LATER);
+        rest(&mut world);
+        let part = invite(&mut world, None).space;
+        world.run_for(Duration::from_secs(20)).unwrap();
+        if is_first_off {
+            world.kill(0);
+            world.run_for(Duration::from_secs(60)).unwrap();
+        }
+        let ticket = invite_by(&mut world, 1, None).invitation;
+        Device(&mut world, 1).remove("p/deleted");
+        world
+            .ask(LATER, Request::Join { ticket, folder: Some("/g".into()), limit_s: None })
+            .unwrap()
+            .unwrap();
+        world.run_for(Duration::from_secs(60)).unwrap();
+        assert_eq!(changes(&mut world, LATER, &part), ["same"], "{is_first_off}");
     }
 }
 

@@ -47,7 +47,7 @@ pub(super) struct Progress {
     pub(super) sides: Vec<OpId>,
     pub(super) refs: Option<Refs>,
     pub(super) first_side: FirstSide,
-    /// The hooks and settings that no connected device had. They follow when the rest is in place.
+    /// The hooks that no connected device had. They follow when the rest is in place.
     pub(super) stranded: BTreeSet<RelPath>,
     /// Since when the states have diverged without needing a person.
     pub(super) diverged_at: Option<Duration>,
@@ -110,7 +110,7 @@ impl Progress {
         }
     }
 
-    /// Leaves the stranded settings out of a batch that has anything else.
+    /// Leaves the stranded hooks out of a batch that has anything else.
     pub(super) fn without_stranded(&self, mut changes: Vec<Change>) -> Vec<Change> {
         let is_stranded = |change: &Change| self.stranded.contains(change.permit.path());
         if !changes.iter().all(is_stranded) {
@@ -242,9 +242,11 @@ impl Groups {
         };
         let root = root.clone();
         let progress = self.progress.or_default(&root);
-        let is_news = match role {
-            Role::Setting => progress.stranded.insert(path.clone()),
-            _ => progress.first_side.note_stranded(),
+        // Without its settings, git may misread a repository.
+        let is_hook = role == Role::Setting && path.parent().is_some_and(|dir| dir.name() == b"hooks");
+        let is_news = match is_hook {
+            true => progress.stranded.insert(path.clone()),
+            false => progress.first_side.note_stranded(),
         };
         if is_news {
             self.look_after(now, &root, PACE);

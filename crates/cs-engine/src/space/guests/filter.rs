@@ -44,6 +44,9 @@ impl Filter {
 /// Takes the changes that must wait out of an event of a folder.
 pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event: &mut Event) {
     same_files::note(cx, spaces, id, event);
+    if matches!(event, Event::Opened | Event::Surveyed { .. }) {
+        spaces.values_mut().for_each(|part| part.guest_share.welcome.note(id, event));
+    }
     if let Event::Surveyed { ticket } = event {
         spaces.values_mut().for_each(|part| note_surveyed(cx, part, id, *ticket));
     }
@@ -93,7 +96,6 @@ pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event
         unseen.into_iter().filter_map(|change| survey_outside(cx, spaces, part, &change.path)),
     );
     let Some(Space { guest_share, files, .. }) = spaces.get_mut(&id) else { return };
-    guest_share.welcome.note(event);
     let filter = &mut guest_share.filter;
     filter.surveys.extend(surveys);
     match event {

@@ -62,6 +62,29 @@ pub(super) fn pass_on_deletion(
     spaces.get_mut(&id)?.write(cx, FileVersion::new(path.clone(), Content::Deleted), replaced).ok().map(drop)
 }
 
+/// Deletes the files that the outer space has deleted, and that the folder of the part has never had. Returns whether
+/// none is left. A host that stands by leaves them to the active one.
+pub(super) fn pass_on_missed(cx: &mut Context, spaces: &mut Spaces, id: SpaceId) -> bool {
+    let part = &spaces[&id];
+    let Some((place, outer)) = part.guest_share.place().and_then(|it| Some((it, spaces.get(&it.outer)?)))
+    else {
+        return true;
+    };
+    let deletion = |(path, node): (RelPath, PathNode)| {
+        let newest =
+            node.winner().filter(|_| !node.is_gone() && !node.in_conflict() && node.on_disk.is_empty())?;
+        let there = place.outside(&path)?;
+        let gone = outer.tree.node(&there).filter(|it| it.is_gone() && it.is_settled())?.winner()?;
+        let is_same = gone.clock > newest.clock
+            && lineage(cx, &outer.replica, &outer.tree, &there)
+                .any(|it| is_alike(&it.content, &newest.content));
+        is_same.then(|| (FileVersion::new(path, Content::Deleted), node.winning()))
+    };
+    let deletions = Vec::from_iter(part.tree.unsettled().filter_map(deletion));
+    let part = spaces.get_mut(&id).expect("it was just read");
+    deletions.is_empty() || !part.guest_share.stands_by() && groups::write_whole(part, cx, deletions).is_ok()
+}
+
 /// Returns the versions that a change replaces, if the outer space has it as its newest one. A new side of a
 /// conflict there replaces nothing here either.
 ///

@@ -8,7 +8,7 @@ use cs_identity::SpaceId;
 use crate::base::context::Context;
 use crate::files::gate::Instruction;
 use crate::space::Space;
-use crate::space::guests::present;
+use crate::space::guests::{filter, mirror, present};
 use crate::space::spaces::Spaces;
 
 /// How long a guest waits for changes of other members, which may be away.
@@ -27,20 +27,22 @@ pub(crate) struct Welcome {
     pub(super) survey: Option<Survey>,
 }
 
-/// The last look at the whole directory. A watcher reports changes late, or never.
-#[derive(Clone, Copy, Debug)]
+/// The last look of both folders at the whole directory. A watcher reports changes late, or never.
+#[derive(Clone, Debug)]
 pub(super) struct Survey {
-    ticket: u64,
     asked_at: Duration,
-    is_done: bool,
+    /// The tickets that are not answered yet, each with the space of its folder.
+    open: Vec<(SpaceId, u64)>,
 }
 
 impl Welcome {
-    /// Takes an event of the part's folder.
-    pub(super) fn note(&mut self, event: &Event) {
-        match (event, &mut self.survey) {
-            (Event::Opened, survey) => *survey = None,
-            (Event::Surveyed { ticket }, Some(survey)) => survey.is_done |= survey.ticket == *ticket,
+    /// Takes an event of the folder of a space.
+    pub(super) fn note(&mut self, space: SpaceId, event: &Event) {
+        match event {
+            Event::Opened => self.survey = None,
+            Event::Surveyed { ticket } => {
+                self.survey.iter_mut().for_each(|survey| survey.open.retain(|it| *it != (space, *ticket)))
+            }
             _ => {}
         }
     }
@@ -66,11 +68,14 @@ pub(crate) fn prepare(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, since:
         }
         return false;
     }
-    !present::may_have_deletions(part)
-        && survey(cx, part, since)
-        && part.replica.drafts.len() == 0
-        && !part.guest_share.filter.is_surveying()
-        && !part.guest_share.awaits_deletion()
+    if present::may_have_deletions(part) || !survey(cx, spaces, id, since) {
+        return false;
+    }
+    let Space { replica, guest_share, .. } = &spaces[&id];
+    replica.drafts.len() == 0
+        && !guest_share.filter.is_surveying()
+        && !guest_share.awaits_deletion()
+        && mirror::pass_on_missed(cx, spaces, id)
 }
 
 /// Whether the outer space may be about to change the directory.
@@ -87,17 +92,23 @@ fn awaits_members(spaces: &Spaces, part: &Space) -> bool {
     })
 }
 
-/// Has the folder look at the directory. Returns whether it has done so since a time.
-fn survey(cx: &mut Context, part: &mut Space, since: Duration) -> bool {
-    // A new index knows of no deletion, and a driver with the frozen messages has no surveys.
-    if !part.files.is_open() || part.files.is_rebuilding_index() || part.files.moves.is_off {
-        return true;
+/// Has both folders look at the directory. Returns whether they have done so since a time.
+fn survey(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, since: Duration) -> bool {
+    let part = &spaces[&id];
+    if let Some(survey) = part.guest_share.welcome.survey.as_ref().filter(|it| it.asked_at >= since) {
+        return survey.open.is_empty();
     }
-    if let Some(survey) = part.guest_share.welcome.survey.filter(|it| it.asked_at >= since) {
-        return survey.is_done;
+    let outer = part.guest_share.place().and_then(|it| Some((spaces.get(&it.outer)?, Some(it.path.clone()))));
+    let mut open = Vec::new();
+    for (Space { id, files, .. }, scope) in outer.into_iter().chain([(part, None)]) {
+        // A new index knows of no deletion, and a driver with the frozen messages has no surveys.
+        if files.is_open() && !files.is_rebuilding_index() && !files.moves.is_off {
+            let ticket = filter::new_ticket(cx);
+            files.send(cx, Instruction::survey(ticket, vec![scope]));
+            open.push((*id, ticket));
+        }
     }
-    let ticket = super::filter::new_ticket(cx);
-    part.files.send(cx, Instruction::survey(ticket, vec![None]));
-    part.guest_share.welcome.survey = Some(Survey { ticket, asked_at: cx.now, is_done: false });
-    false
+    let (is_done, survey) = (open.is_empty(), Survey { asked_at: cx.now, open });
+    spaces.entry(id).and_modify(|part| part.guest_share.welcome.survey = Some(survey));
+    is_done
 }
