@@ -270,6 +270,24 @@ fn nor_one_that_a_second_host_has_deleted_before_it_ever_opened_the_directory() 
     }
 }
 
+#[test]
+fn no_guest_joins_while_an_unusable_ignore_file_hides_deletions() {
+    for ignore_file in [".cosyncignore", "p/.cosyncignore"] {
+        let (mut world, part) = world(18, &["deleted", "same"]);
+        let ticket = invite(&mut world, None).invitation;
+        let join = || Request::Join { ticket: ticket.clone(), folder: Some("/g".into()), limit_s: Some(20) };
+        put(&mut world, 0, ignore_file, &b"# a comment\n".repeat(30_000));
+        world.run_for(Duration::from_secs(10)).unwrap();
+        Device(&mut world, 0).remove("p/deleted");
+        assert!(world.ask(LATER, join()).unwrap().is_err(), "{ignore_file}");
+        Device(&mut world, 0).remove(ignore_file);
+        world.run_for(Duration::from_secs(10)).unwrap();
+        world.ask(LATER, join()).unwrap().unwrap();
+        world.run_for(Duration::from_secs(20)).unwrap();
+        assert_eq!(changes(&mut world, LATER, &part), ["same"]);
+    }
+}
+
 fn join_after_lonely_start(mut world: World, part: &str) {
     (0..world.len()).filter(|node| *node != LATER).for_each(|node| world.kill(node));
     world.start_after(0, Duration::ZERO);

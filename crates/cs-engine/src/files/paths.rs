@@ -280,6 +280,11 @@ impl Paths {
         self.get(path).is_stranded()
     }
 
+    /// Returns the paths whose changes are not read until an ignore file is corrected.
+    pub(crate) fn without_rules(&self) -> impl Iterator<Item = &RelPath> {
+        self.with(|state| state.fails_by(|why| why == Why::UnusableRules))
+    }
+
     pub(crate) fn has_stranded(&self) -> bool {
         !self.flagged(Flag::Stranded).is_empty()
     }

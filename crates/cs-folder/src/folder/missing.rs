@@ -207,6 +207,11 @@ impl<F: Vfs> Folder<F> {
                 Absence::Unseen(Why::Ignored) if entry.source.is_some() => {
                     self.stale.find(&self.vfs, &mut self.index, &self.withdrawn, &path)?
                 }
+                Absence::Unseen(why @ Why::UnusableRules)
+                    if entry.is_present() && stubs::stat(&self.vfs, &path).is_err() =>
+                {
+                    scan.note(path, why)
+                }
                 Absence::Present | Absence::Unseen(_) => {}
             }
         }

@@ -71,10 +71,11 @@ pub(crate) fn prepare(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, since:
     if present::may_have_deletions(part) || !survey(cx, spaces, id, since) {
         return false;
     }
-    let Space { replica, guest_share, .. } = &spaces[&id];
+    let Space { replica, guest_share, files, .. } = &spaces[&id];
     replica.drafts.len() == 0
         && !guest_share.filter.is_surveying()
         && !guest_share.awaits_deletion()
+        && files.paths.without_rules().next().is_none()
         && mirror::pass_on_missed(cx, spaces, id)
 }
 
