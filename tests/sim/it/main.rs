@@ -20,6 +20,7 @@ mod drafts;
 mod drivers;
 mod epochs;
 mod events;
+mod first_sides;
 mod forked_keys;
 mod freeing;
 mod full_disk;

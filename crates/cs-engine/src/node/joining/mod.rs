@@ -441,7 +441,13 @@ impl Joining {
                 "Check that nobody has used it, and that cosync runs there. A code works only in one network, or with \
                  a common hub. Otherwise use the full invitation. On a server, use `cosync serve`.",
             ),
-            (None, Means::Invitation(ticket)) if is_behind_router(ticket) => Problem::new(
+            (None, Means::Invitation(ticket)) => self.out_of_reach(ticket),
+        }
+    }
+
+    fn out_of_reach(&self, ticket: &TicketWith) -> Problem {
+        match is_behind_router(ticket) {
+            true => Problem::new(
                 ProblemCode::Unreachable,
                 format!(
                     "The inviting device {} cannot be reached at {}. It has no public IPv4 address and no hub, so only its own \
@@ -460,7 +466,7 @@ impl Joining {
                     }
                 },
             ),
-            (None, Means::Invitation(ticket)) if !ticket.bootstrap.is_empty() => Problem::new(
+            false if !ticket.bootstrap.is_empty() => Problem::new(
                 ProblemCode::Unreachable,
                 format!(
                     "The inviting device {} cannot be reached at {}, or through {}.",
@@ -471,7 +477,7 @@ impl Joining {
                 "Check that cosync is running there. If a firewall blocks UDP here, cosync must reach TCP port 443 of \
                  a hub, or start with `HTTPS_PROXY`: see `cosync doctor`. The invitation remains valid.",
             ),
-            (None, Means::Invitation(ticket)) => Problem::new(
+            false => Problem::new(
                 ProblemCode::Unreachable,
                 format!(
                     "The inviting device {} cannot be reached at {}.",
