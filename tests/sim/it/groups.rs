@@ -9,9 +9,9 @@ use cs_proto::api::{Access, Reply, Request, SpaceState};
 use cs_proto::wire::Message;
 use cs_sim::programs::git_index;
 use cs_sim::scene::{conflicts, file, join_all, path, put, world_of};
+use cs_sim::{Chance, Weather, World};
 
 use crate::first_sides::newcomer;
-use cs_sim::{Chance, Weather, World};
 
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
 const LIMIT: Duration = Duration::from_secs(300);
