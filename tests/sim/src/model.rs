@@ -352,7 +352,7 @@ pub(crate) fn is_for_owner(vfs: &MemVfs, path: &str) -> Option<bool> {
     Some(stat.mode & 0o044 == 0)
 }
 
-pub(crate) fn listing(vfs: &MemVfs) -> Listing {
+fn listing(vfs: &MemVfs) -> Listing {
     let mut listing = Listing::new();
     for (path, (kind, _, bytes)) in vfs.contents() {
         let path = path.to_string();

@@ -18,7 +18,8 @@ use cs_store::Disk;
 use super::members::Role;
 use super::{Stage, dir};
 use crate::generator::guest_dir_of;
-use crate::model::{FolderId, Listing, listing, marks};
+use crate::model::FolderId;
+use crate::model::marks;
 use crate::world::World;
 use crate::{BUCKET, Breach, StoreFault, Violation};
 
@@ -139,19 +140,6 @@ impl Stage {
 
     /// Runs `cosync safe`. Only with `--verify` can it know of damage.
     fn safety(&mut self, node: usize, id: &str, verifies: bool) -> Result<Option<Safety>, Violation> {
-        let before = self.unwatched_files(node);
-        let safety = self.ask_if_safe(node, id, verifies)?;
-        // Without a watcher, it cannot know of a guest's file that has arrived after its scan.
-        Ok(safety.filter(|_| self.unwatched_files(node).is_subset(&before)))
-    }
-
-    /// Returns the files in the directory of guests, if the watcher of a device loses events.
-    fn unwatched_files(&self, node: usize) -> Listing {
-        let vfs = self.world.directory(node, &dir(0)).filter(|_| self.unscanned.contains(&node));
-        vfs.into_iter().flat_map(listing).filter(|(_, path)| guest_dir_of(path).is_some()).collect()
-    }
-
-    fn ask_if_safe(&mut self, node: usize, id: &str, verifies: bool) -> Result<Option<Safety>, Violation> {
         // The command scans first, as here.
         self.replace_damaged_files();
         self.world.scan(node)?;
