@@ -8,7 +8,7 @@ use cs_sim::scene::{invite, join};
 
 use crate::groups::{Device, MAIN, SECOND, apart, converge, devices};
 
-pub(crate) fn newcomer(world: &mut World, inviter: usize) -> usize {
+fn newcomer(world: &mut World, inviter: usize) -> usize {
     let newcomer = world.add_machine();
     world.run_for(3 * SECOND).unwrap();
     let invited = invite(world, inviter, Access::Write);

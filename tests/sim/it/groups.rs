@@ -8,10 +8,8 @@ use cs_folder::{Kind, Rename, Vfs};
 use cs_proto::api::{Access, Reply, Request, SpaceState};
 use cs_proto::wire::Message;
 use cs_sim::programs::git_index;
-use cs_sim::scene::{conflicts, file, join_all, path, put, world_of};
+use cs_sim::scene::{conflicts, file, invite, join, join_all, path, put, world_of};
 use cs_sim::{Chance, Weather, World};
-
-use crate::first_sides::newcomer;
 
 pub(crate) const SECOND: Duration = Duration::from_secs(1);
 const LIMIT: Duration = Duration::from_secs(300);
@@ -327,7 +325,11 @@ fn a_conflict_holds_only_the_files_of_its_sides_also_for_a_device_that_joins() {
     let mut world = devices(44, &[Access::Write]);
     apart(&mut world, |it| it.commit(2), |it| it.commit(3));
     Device(&mut world, 0).put("p/later", "written during the conflict");
-    let newcomer = newcomer(&mut world, 0);
+    let newcomer = world.add_machine();
+    world.run_for(3 * SECOND).unwrap();
+    let invited = invite(&mut world, 0, Access::Write);
+    world.ask(newcomer, join(invited.invitation)).unwrap().unwrap();
+    world.run_for(30 * SECOND).unwrap();
     for node in [1, newcomer] {
         let device = Device(&mut world, node);
         assert_eq!(
