@@ -153,7 +153,8 @@ pub enum Command {
         /// The content of that version.
         intact: Content,
     },
-    /// Note that a folder inside this one has placed a file. So it has not come from an ignored path.
+    /// Note that a folder inside this one has placed a file. So it has not come from an ignored path, and it is read
+    /// even if no watcher reports it.
     #[doc(hidden)]
     PlacedInside {
         /// The file.

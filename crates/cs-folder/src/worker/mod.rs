@@ -482,7 +482,8 @@ impl<F: Vfs> Worker<F> {
             }
             Command::Doubt { path, intact } => self.doubt(path, intact, tell)?,
             Command::PlacedInside { path, size, mtime_ns } => {
-                self.folder.rules.untraced.note_placed(path, size, mtime_ns);
+                self.folder.rules.untraced.note_placed(path.clone(), size, mtime_ns);
+                self.want_scan(Some(path));
             }
             Command::Move { pairs } => self.move_paths(pairs, unix_ms, tell)?,
             Command::Rename { from, to } => {
