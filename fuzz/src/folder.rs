@@ -4,7 +4,8 @@
 use cs_folder::ignore::{LOCAL_IGNORE_FILE, Patterns, read_git_index, take_over_stignore};
 use cs_folder::{
     ChunkKey, ChunkList, ChunkRef, Content, FileVersion, Folder, Index, MemVfs, Options, RelPath, Retention,
-    Scope, Version, Vfs, count_old_files, is_pack, packed_refs, risky_git_settings, version_of_document,
+    Scope, Version, Vfs, count_old_files, harmless_git_settings, is_pack, packed_refs, risky_git_settings,
+    version_of_document,
 };
 use data_encoding::HEXLOWER;
 
@@ -22,9 +23,10 @@ pub(crate) const TARGETS: &[Target] = &[
     Target::new("folder_packed_refs", git_refs, git_refs_seeds),
 ];
 
-/// Judges the settings of a repository. No text hides a program that follows it.
+/// Judges the settings of a repository. No text hides a program that follows it, or has one in its harmless part.
 pub fn git_config(bytes: &[u8]) -> bool {
     assert!(!risky_git_settings(&[bytes, b"\n[core]\npager = x\n"].concat(), 3).is_empty());
+    assert!(risky_git_settings(harmless_git_settings(bytes, 3).as_bytes(), 3).is_empty());
     risky_git_settings(bytes, 3).is_empty()
 }
 

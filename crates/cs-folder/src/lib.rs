@@ -22,7 +22,10 @@ pub use folder::apply::{Applied, Placed};
 pub use folder::download::Written;
 pub use folder::messages::{Command, Concern, Event, Update};
 #[doc(hidden)]
-pub use folder::programs::{config::risky_git_settings, git_may_run, is_in_dot_git};
+pub use folder::programs::{
+    config::{harmless_git_settings, risky_git_settings},
+    git_may_run, is_in_dot_git,
+};
 pub use folder::renames::Renamed;
 pub use folder::scan::{Budget, Scan, Scope, Step, Summary};
 pub use folder::together::{Terms, packed_refs};

@@ -258,3 +258,55 @@ fn in_a_new_bare_repository_the_hook_waits_and_the_commits_arrive() {
     assert_eq!(decide(&mut world, WithheldAction::List), [hook]);
     assert_eq!([hook, head].map(|name| file(&world, 0, name).is_some()), [false, true]);
 }
+
+/// Returns two devices. The second has made a repository `r` whose first settings wait on the other one.
+fn with_interim_settings(seed: u64) -> World {
+    let (mut world, _) = world_of(seed, &[Access::Write]);
+    put(&mut world, 1, "r/.git/HEAD", b"ref: refs/heads/main\n");
+    put(&mut world, 1, CONFIG, &[RISKY, b"[extensions]\nobjectformat = sha256\n"].concat());
+    assert_eq!(decide(&mut world, WithheldAction::List), [CONFIG]);
+    assert_interim(&world, CONFIG);
+    world
+}
+
+fn assert_interim(world: &World, name: &str) {
+    let text = String::from_utf8(file(world, 0, name).unwrap()).unwrap();
+    assert!(text.contains("\n[core]\n[extensions]\n\tobjectformat = sha256\n"), "{text}");
+}
+
+#[test]
+fn a_new_repository_has_the_harmless_settings_while_the_others_wait_and_edits_of_these_stay_here() {
+    let mut world = with_interim_settings(10);
+    let whole = file(&world, 1, CONFIG);
+    let edited = [&file(&world, 0, CONFIG).unwrap()[..], b"[user]\nname = me\n"].concat();
+    put(&mut world, 0, CONFIG, &edited);
+    world.run_for(Duration::from_secs(10)).unwrap();
+    world.lose_indexes(0);
+    world.start_after(0, Duration::from_secs(1));
+    assert_eq!(decide(&mut world, WithheldAction::List), [CONFIG]);
+    assert_eq!([0, 1].map(|node| file(&world, node, CONFIG)), [Some(edited.clone()), whole.clone()]);
+
+    decide(&mut world, WithheldAction::Allow);
+    world.converge(Duration::from_secs(60)).unwrap();
+    assert_eq!((file(&world, 0, CONFIG), conflicts(&mut world, 0).len()), (whole, 0));
+    let kept = world.directory(0, "/d").unwrap().list(Some(&path(".cosync/kept"))).unwrap();
+    let read = |(name, _): &(Vec<u8>, _)| file(&world, 0, &format!(".cosync/kept/{}", name.escape_ascii()));
+    assert!(kept.iter().filter_map(read).any(|bytes| bytes == edited), "the edit is an old version");
+}
+
+#[test]
+fn interim_settings_go_along_with_their_repository_and_leave_with_it() {
+    for renamer in 0..2 {
+        let mut world = with_interim_settings(11);
+        let whole = file(&world, 1, CONFIG);
+        rename(&mut world, renamer, ["r", "s"]);
+        world.run_for(Duration::from_secs(30)).unwrap();
+        assert_eq!(decide(&mut world, WithheldAction::List), ["s/.git/config"], "{renamer}");
+        assert_interim(&world, "s/.git/config");
+        assert_eq!(file(&world, 1, "s/.git/config"), whole);
+        world.edit(1, "/d", &["s"], |vfs| vfs.remove_all(&path("s")));
+        world.run_for(Duration::from_secs(30)).unwrap();
+        world.converge(Duration::from_secs(60)).unwrap();
+        assert!(["r", "s"].iter().all(|top| world.directory(0, "/d").unwrap().stat(&path(top)).is_err()));
+    }
+}

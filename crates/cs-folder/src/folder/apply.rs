@@ -236,6 +236,7 @@ impl<F: Vfs> Folder<F> {
             self.note(&path, placed);
             results.push((path, placed));
         }
+        self.place_interim()?;
         let removals = self.index.removals();
         let may_be_empty = |(_, dir): &(&RelPath, &Emptying)| dir.held_files_at != Some(removals);
         let due: Vec<RelPath> =
@@ -368,6 +369,9 @@ impl<F: Vfs> Folder<F> {
         if stat.is_none_or(|stat| stat.kind != Kind::Dir) {
             if let Err(why) = self.make_parents(path)? {
                 return Ok(Placed::Refused(why));
+            }
+            if let Err(error) = self.retire_interim(path)? {
+                return Ok(Placed::Refused(why(error)));
             }
             self.pack_if_exposed(path, entry, unix_ms)?;
             if stat.is_some()
@@ -533,6 +537,7 @@ impl<F: Vfs> Folder<F> {
             if self.handovers.is_leaving(path) {
                 self.remove_departed(path, unix_ms)?;
             }
+            self.plan_interim(path, &staged.tmp);
             return Ok(Placed::Refused(Why::RunsProgram));
         }
         if let Err(why) = self.make_parents(path)? {
@@ -549,6 +554,9 @@ impl<F: Vfs> Folder<F> {
             && let Ok(file) = self.vfs.open(&staged.tmp)
         {
             self.remember(path, &file, &staged.content, unix_ms);
+        }
+        if let Err(error) = self.retire_interim(path)? {
+            return Ok(Placed::Refused(why(error)));
         }
         if let Err(placed) = self.rename_into_place(&staged.tmp, path, entry.as_ref(), unix_ms)? {
             return Ok(placed);

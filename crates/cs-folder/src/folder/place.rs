@@ -114,6 +114,7 @@ impl<F: Vfs> Folder<F> {
             _ if stat.kind == Kind::Symlink && !self.vfs.traits().has_links => {
                 Ok(Found::Refused(Why::NoLinks))
             }
+            None if self.is_interim(path)? => Ok(Found::AsKnown(None)),
             None if self.is_taken(path)? => Ok(Found::Refused(Why::NameCollision)),
             None if is_dir && self.is_left_over(path)? => Ok(Found::AsKnown(Some(stat))),
             _ => Ok(Found::Edited),

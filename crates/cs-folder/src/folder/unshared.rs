@@ -312,6 +312,11 @@ impl<F: Vfs> Folder<F> {
         if removed != Err(VfsError::NotEmpty) || self.index.has_shared_below(dir)? {
             return Ok(removed);
         }
+        if let Ok(config) = RelPath::under(Some(dir), b"config")
+            && let Err(error) = self.retire_interim(&config)?
+        {
+            return Ok(Err(error));
+        }
         let Some(views) = self.only_views(dir) else { return Ok(removed) };
         for (path, kind) in views.iter().rev() {
             // The last call reports an entry that stays.

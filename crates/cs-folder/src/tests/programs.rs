@@ -31,6 +31,16 @@ fn a_hook_is_judged_without_a_head_exactly_inside_a_dot_git() {
 }
 
 #[test]
+fn the_harmless_part_keeps_each_plain_setting_in_its_section() {
+    let text = "[core]\r\n bare = false\r\n pager = x \\\n filemode = true\n\
+                [user] [core]\n name = hidden\n[remote \"a\"]\n url = ext::x\n url = /a";
+    assert_eq!(
+        harmless_git_settings(text.as_bytes(), 2),
+        "[core]\n\tbare = false\n[remote \"a\"]\n\turl = /a\n"
+    );
+}
+
+#[test]
 fn each_way_to_a_program_is_found() {
     for (at, text) in [
         ("p/.git/hooks/pre-commit", ""),

@@ -8,7 +8,7 @@ use cs_proto::build;
 
 use super::{Stage, dir};
 use crate::model::FolderId;
-use crate::programs::{add_program, programs_in, settings};
+use crate::programs::{add_program, programs_in, settings, text};
 use crate::{Breach, Violation};
 
 /// A running device has scanned a change after this time.
@@ -85,8 +85,8 @@ impl Stage {
         self.hooks.held = self.folders_with_programs().into_iter().map(held).collect();
     }
 
-    /// Checks that no waiting file is missing whose text the folder had, or the beginning of that. Only renames can
-    /// have taken it, unless a user has removed something.
+    /// Checks that no repository lacks a `config` that waits, and no other waiting file whose text the folder had, or
+    /// the beginning of that. Only renames can have taken it, unless a user has removed something.
     fn check_stand_ins(&mut self, folder @ (node, space): FolderId) -> Result<(), Violation> {
         let may_be_gone =
             ["Delete", "Remove", "Free", "Purge", "SetBack", "LoseIndex", "DamageLog", "EvictAtOnce"];
@@ -99,6 +99,16 @@ impl Stage {
         }
         let waiting = self.let_pass(node, space, None, WithheldAction::List).programs;
         let (present, held) = (self.settings(folder), self.hooks.held.get(&folder));
+        let has_head = |top: &str| {
+            let files = self.world.directory(node, &dir(space));
+            files.and_then(|it| text(it, &format!("{top}.git/HEAD"))).is_some()
+        };
+        let is_unset = |path: &&String| {
+            path.strip_suffix(".git/config").is_some_and(has_head) && !present.contains_key(*path)
+        };
+        if let Some(config) = waiting.iter().find(is_unset) {
+            return Err(Breach::Missing.at(node, config));
+        }
         let others = self.roles.keys().filter(|(_, of)| *of == space).flat_map(|other| self.settings(*other));
         let mut absent = others.filter(|(path, _)| waiting.contains(path) && !present.contains_key(path));
         let had = |text: &str| {

@@ -41,6 +41,27 @@ pub fn risky_git_settings(text: &[u8], depth: usize) -> Vec<String> {
     read_plain(text, depth).unwrap_or_else(|| vec![text.escape_ascii().to_string()])
 }
 
+/// Returns the sections of a file with their harmless settings. Lines that are not plain are left out.
+#[must_use]
+pub fn harmless_git_settings(text: &[u8], depth: usize) -> String {
+    let (mut part, mut header, mut is_continued) = (String::new(), String::new(), false);
+    for line in String::from_utf8_lossy(text).lines().map(str::trim_ascii) {
+        if std::mem::replace(&mut is_continued, line.ends_with('\\')) {
+            continue;
+        }
+        let is_header = line.starts_with('[');
+        if is_header {
+            header = format!("{line}\n");
+        }
+        let setting = if is_header { String::new() } else { format!("\t{line}\n") };
+        if risky_git_settings([&*header, &setting].concat().as_bytes(), depth).is_empty() {
+            part.push_str(if is_header { &header } else { &setting });
+        }
+    }
+    debug_assert_eq!(risky_git_settings(part.as_bytes(), depth), [""; 0]);
+    part
+}
+
 fn read_plain(text: &[u8], depth: usize) -> Option<Vec<String>> {
     let mut risky = Vec::new();
     let mut header = "";

@@ -131,6 +131,8 @@ impl<F: Vfs> Folder<F> {
             }
             let is_dir = kind == Kind::Dir;
             let stays_private = match self.rules.ignores_at_any_depth(&old, is_dir) {
+                // Further up, a relative path in it may lead out of the folder.
+                false if self.is_interim(&old)? => new.ancestors().count() >= old.ancestors().count(),
                 true => self.rules.ignores_after_move(tops, &new, is_dir),
                 false => {
                     self.rules.listed(&self.vfs, &old, is_dir).is_some()

@@ -220,6 +220,7 @@ impl Together {
         if !is_complete {
             self.groups.insert(root.clone(), group);
         }
+        folder.place_interim()?;
         Ok(if is_in_use { Event::InUse { ticket } } else { Event::Placed { ticket, is_complete } })
     }
 
@@ -243,6 +244,9 @@ impl Together {
             if update.is_untrusted && would_run() {
                 if update.renamed_to.is_some() {
                     folder.remove_departed(path, unix_ms)?;
+                }
+                if let Some(new) = self.parked.get(path) {
+                    folder.plan_interim(path, &new.tmp);
                 }
                 tell(Event::trouble(path.clone(), Why::RunsProgram));
                 may_place = false;
