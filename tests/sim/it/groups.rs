@@ -575,6 +575,29 @@ fn the_log_of_a_device_that_may_only_read_leaves_with_its_database() {
 }
 
 #[test]
+fn the_branches_of_a_device_that_may_only_read_stay_reachable() {
+    let mut world = devices(10, &[Access::Read]);
+    Device(&mut world, 1).branch("heads/mine", 7);
+    for number in 2..4 {
+        world.run_for(5 * SECOND).unwrap();
+        Device(&mut world, 0).commit(number);
+        world.run_for(10 * SECOND).unwrap();
+        assert_eq!(Device(&mut world, 1).reachable("p/.git/refs"), (1..=number).chain([7]).collect());
+    }
+}
+
+#[test]
+fn a_repository_that_a_reader_has_renamed_comes_back_whole_with_its_next_change() {
+    let mut world = devices(10, &[Access::Read]);
+    world.edit(1, "/d", &["p", "q"], |vfs| vfs.rename(&path("p"), &path("q"), Rename::NoReplace).unwrap());
+    world.run_for(5 * SECOND).unwrap();
+    Device(&mut world, 0).commit(2);
+    world.run_for(30 * SECOND).unwrap();
+    let reachable = ["p", "q"].map(|top| Device(&mut world, 1).reachable(&format!("{top}/.git/refs")));
+    assert_eq!(reachable, [[1, 2].into(), [1].into()]);
+}
+
+#[test]
 fn a_database_is_not_replaced_beside_its_ignored_log() {
     let mut world = devices(61, &[Access::Write]);
     put(&mut world, 0, ".cosyncignore", b"*-wal");

@@ -365,6 +365,7 @@ impl Review<'_, '_> {
             Phase::Staged if is_calm => {
                 let (unless_open, unless_present) = kind.signs_of_use(root, batch.iter().map(Permit::path));
                 let rescue = rescue.filter(|label| !self.members.has_rescued(label));
+                let rescue = rescue.or_else(|| self.label_for_refused(cx));
                 let mut terms = Terms::new(unless_open, unless_present, rescue);
                 let is_working =
                     |it: &&Permit| matches!(self.members.part(it.path()), Some((Role::Working, _)));
@@ -503,10 +504,15 @@ impl Review<'_, '_> {
     }
 
     /// Returns the changes that undo what a program did here without the right to share it. Its
-    /// journal or branch would not fit the new state.
+    /// journal or branch would not fit the new state, and that needs what the program has removed.
     pub(super) fn refused(&self) -> Vec<Change> {
+        let is_removed = self.planner.files.paths.is_refused(self.members.root);
         let undo = |(path, _): (&RelPath, _)| {
-            let (_, step) = self.members.part(path).filter(|(role, _)| *role == Role::State)?;
+            let is_needed = |role: Role| (role == Role::Object || is_removed) && self.planner.tree.has(path);
+            let (_, step) = self
+                .members
+                .part(path)
+                .filter(|(role, _)| *role == Role::State || *role != Role::Working && is_needed(*role))?;
             let permit = self.planner.plan(Intent::Restore, path).permit()?;
             (!self.planner.tree.is_unsettled(path)).then_some(Change {
                 permit,
@@ -522,6 +528,13 @@ impl Review<'_, '_> {
         let replaces_journal = step == Step::Journal
             && self.members.view.content_on_disk(cx, permit.path()).is_some_and(differs);
         Change { permit, step, replaces_journal }
+    }
+
+    /// Returns the name for the branches of this folder, if it has changed them without the right to share that.
+    fn label_for_refused(&self, cx: &Context) -> Option<String> {
+        let is_state = |(path, _): (&RelPath, _)| matches!(self.members.part(path), Some((Role::State, _)));
+        let has_any = self.members.kind == Kind::Git && self.planner.files.paths.refused().any(is_state);
+        has_any.then(|| format!("{}-{}", cx.me.short(), cx.unix_ms() / 1000))
     }
 
     /// Returns the name for the branches of this folder, if they have lost a conflict.
