@@ -267,6 +267,7 @@ fn nor_one_that_a_second_host_has_deleted_before_it_ever_opened_the_directory() 
             .unwrap();
         world.run_for(Duration::from_secs(60)).unwrap();
         assert_eq!(changes(&mut world, LATER, &part), ["same"], "{is_first_off}");
+        assert_eq!(world.spaces(LATER)[0].name, "p");
     }
 }
 
@@ -286,6 +287,55 @@ fn no_guest_joins_while_an_unusable_ignore_file_hides_deletions() {
         world.run_for(Duration::from_secs(20)).unwrap();
         assert_eq!(changes(&mut world, LATER, &part), ["same"]);
     }
+}
+
+/// Checks that a join fails until `release` has run, and that the guest then gets only the file `same`.
+fn assert_join_waits_for(mut world: World, part: &str, release: Request) {
+    let ticket = invite(&mut world, None).invitation;
+    let join = || Request::Join { ticket: ticket.clone(), folder: Some("/g".into()), limit_s: Some(20) };
+    assert!(world.ask(LATER, join()).unwrap().is_err());
+    world.ask(0, release).unwrap().unwrap();
+    world.ask(LATER, join()).unwrap().unwrap();
+    world.run_for(Duration::from_secs(60)).unwrap();
+    assert_eq!(changes(&mut world, LATER, part), ["same"]);
+}
+
+#[test]
+fn no_guest_joins_a_paused_host_since_another_one_would_give_it_deleted_files() {
+    let (mut world, part) = world(19, &["deleted", "same"]);
+    add_host(&mut world);
+    world.ask(0, Request::Pause { space: None }).unwrap().unwrap();
+    Device(&mut world, 0).remove("p/deleted");
+    assert_join_waits_for(world, &part, Request::Resume { space: None });
+}
+
+#[test]
+fn a_guest_gets_no_deleted_file_from_a_host_that_its_inviter_cannot_reach() {
+    for seed in 21..25 {
+        let (mut world, part) = world(seed, &["deleted", "same"]);
+        let other = add_host(&mut world);
+        world.kill(1);
+        [(0, other), (other, 0)].into_iter().for_each(|(from, to)| world.cut(from, to));
+        Device(&mut world, 0).remove("p/deleted");
+        join(&mut world, LATER, None);
+        assert_eq!(changes(&mut world, LATER, &part), ["same"], "{seed}");
+    }
+}
+
+#[test]
+fn no_guest_joins_while_its_host_holds_back_a_large_deletion() {
+    let (mut world, part) = world(20, &["same"]);
+    (0..200).for_each(|number| put(&mut world, 0, &format!("p/old/{number}"), &[number]));
+    let member = world.add_machine();
+    world.run_for(Duration::from_secs(3)).unwrap();
+    let invite =
+        Request::Invite { space: Some("d".into()), access: Access::Write, expires_s: 60, history: None };
+    let Ok(Reply::Invited(invited)) = world.ask(0, invite).unwrap() else { panic!("no invitation") };
+    world.ask(member, scene::join(invited.invitation)).unwrap().unwrap();
+    world.run_for(Duration::from_secs(3_600)).unwrap();
+    Device(&mut world, member).remove("p/old");
+    world.run_for(Duration::from_secs(30)).unwrap();
+    assert_join_waits_for(world, &part, Request::Deletions { space: Some("d".into()), accept: true });
 }
 
 fn join_after_lonely_start(mut world: World, part: &str) {

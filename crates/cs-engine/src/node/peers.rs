@@ -516,7 +516,7 @@ impl Node {
     fn on_redeem(&mut self, peer: NodeId, id: &[u8; 16], proof: &[u8; 32], purpose: Option<Purpose>) {
         let Some(exporter) = self.peers.get(&peer).map(|p| p.exporter) else { return };
         match self.invitations.redeem(&self.cx, peer, &exporter, id, proof) {
-            Ok(invitation) => self.welcome(peer, invitation, Vec::new(), purpose, self.cx.now),
+            Ok(invitation) => self.take_proof(peer, invitation, Vec::new(), purpose),
             Err(why) => self.refuse(peer, why),
         }
     }
@@ -550,7 +550,7 @@ impl Node {
 
     fn on_code_proof(&mut self, peer: NodeId, proof: &[u8], purpose: Option<Purpose>) {
         match self.invitations.finish(&mut self.cx, peer, proof) {
-            Ok((invitation, mine)) => self.welcome(peer, invitation, mine, purpose, self.cx.now),
+            Ok((invitation, mine)) => self.take_proof(peer, invitation, mine, purpose),
             Err(why) => {
                 if why == Refusal::Unknown {
                     self.cx.event(Event::CodeBurned { peer });
@@ -560,21 +560,19 @@ impl Node {
         }
     }
 
-    /// Admits the device that showed a valid invitation or code.
-    fn welcome(
-        &mut self,
-        peer: NodeId,
-        invitation: Invitation,
-        proof: Vec<u8>,
-        purpose: Option<Purpose>,
-        since: Duration,
-    ) {
+    fn take_proof(&mut self, peer: NodeId, invitation: Invitation, proof: Vec<u8>, purpose: Option<Purpose>) {
+        let waiting = welcoming::Waiting { invitation: invitation.id(), proof, purpose, since: self.cx.now };
+        self.welcome(peer, invitation, waiting);
+    }
+
+    /// Admits the device that showed a valid invitation or code, or lets it wait.
+    fn welcome(&mut self, peer: NodeId, invitation: Invitation, mut waiting: welcoming::Waiting) {
         let invited = invitation.space();
-        if !welcome::prepare(&mut self.cx, &mut self.spaces, invited, since) {
-            let waiting = welcoming::Waiting { invitation: invitation.id(), proof, purpose, since };
+        if !welcome::prepare(&mut self.cx, &mut self.spaces, invited, &mut waiting.since) {
             self.peers.entry(peer).and_modify(|known| known.waiting = Some(waiting));
             return;
         }
+        let welcoming::Waiting { proof, purpose, .. } = waiting;
         let Some(known @ &Peer { session, .. }) = self.peers.get(&peer) else { return };
         let best = self.invitations.or_offer(&self.cx, &invitation, peer);
         let applicant = welcoming::Applicant { who: peer, peer: known, invitation: &best, purpose };
@@ -610,9 +608,9 @@ impl Node {
     /// Tries again to admit the devices that have had to wait.
     pub(crate) fn welcome_waiting(&mut self) {
         let all = self.peers.iter_mut().filter_map(|(peer, known)| Some((*peer, known.waiting.take()?)));
-        for (peer, welcoming::Waiting { invitation, proof, purpose, since }) in Vec::from_iter(all) {
-            match self.invitations.usable(&self.cx, &peer, &invitation) {
-                Ok(invitation) => self.welcome(peer, invitation, proof, purpose, since),
+        for (peer, waiting) in Vec::from_iter(all) {
+            match self.invitations.usable(&self.cx, &peer, &waiting.invitation) {
+                Ok(invitation) => self.welcome(peer, invitation, waiting),
                 Err(why) => self.refuse(peer, why),
             }
         }

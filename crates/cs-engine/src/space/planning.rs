@@ -1,8 +1,7 @@
 //! Connects the planner (`files::plan`) with the features that change the folder, or that need a
 //! path as it is.
 
-use cs_folder::Update;
-use cs_folder::{Content, RelPath};
+use cs_folder::{Content, RelPath, Update};
 use cs_identity::OpId;
 
 use crate::base::context::Context;

@@ -175,7 +175,7 @@ impl Space {
         let mark = (is_new_reader && is_by_shared_invitation).then(|| latecomers::mark(who));
         let marks = mark.into_iter().chain((is_new_reader && gets_present).then(|| present::mark(who)));
         let declares =
-            is_new_reader && guests::present::is_for_guests(self) && !self.replica.members.is_for_guests();
+            is_new_reader && guests::present::is_directory(self) && !self.replica.members.is_for_guests();
         let declaration = declares.then(|| Action::Extension { kind: present::FOR_GUESTS, body: Vec::new() });
         self.state_all(cx, &cx.key.clone(), declaration.into_iter().chain(marks).chain(actions))?;
         let of_stores =

@@ -250,15 +250,16 @@ impl Draw {
         if rests {
             return [Action::Rest, join].map(|action| Step { after_ms: 0, action }).into();
         }
-        // The inviter has met nobody since its start.
-        let actions = [
-            Action::Write { node, space, path: path.clone(), len: 100 },
-            Action::Partition { sides: 1 << node | 1 << guest },
-            Action::Kill { node, down_ms: 100 },
-            Action::Delete { node, space, path },
-            join,
-        ];
-        actions.map(|action| Step { after_ms: 10_000, action }).into()
+        // No other host hears of the deletion: the inviter is paused, or has met nobody since its start.
+        let mut actions = vec![Action::Write { node, space, path: path.clone(), len: 100 }];
+        if self.has(Feature::Decisions) {
+            actions.push(Action::Pause { node, space: GUEST_SPACE, paused: true });
+        } else {
+            actions.push(Action::Partition { sides: 1 << node | 1 << guest });
+            actions.push(Action::Kill { node, down_ms: 100 });
+        }
+        actions.extend([Action::Delete { node, space, path }, join]);
+        actions.into_iter().map(|action| Step { after_ms: 10_000, action }).collect()
     }
 
     fn admission(&mut self, inviter: usize, node: usize, space: usize) -> Action {

@@ -204,7 +204,8 @@ fn mind_folder(cx: &mut Context, part: &mut Space, others: &Spaces) {
     let Some(outer) = others.get(&outer) else { return };
     let is_bridge = part.guest_share.is_bridge();
     part.guest_share.is_in_doubt = outer.replica.eras.halts(&outer.replica.members.graph);
-    if part.guest_share.has_guests && part.name == part.id.to_string() {
+    let is_in_use = part.guest_share.has_guests || cx.now < part.guest_share.welcome.open_until;
+    if is_in_use && part.name == part.id.to_string() {
         let called =
             if is_bridge { format!("{}-bridge", outer.name).into() } else { path.place_in("".as_ref()) };
         part.name = others.free_name(&called);
@@ -227,8 +228,7 @@ fn mind_folder(cx: &mut Context, part: &mut Space, others: &Spaces) {
                 }
             }
     };
-    let is_wanted =
-        part.guest_share.has_guests || cx.now < part.guest_share.welcome.open_until || !is_adopted;
+    let is_wanted = is_in_use || !is_adopted;
     if part.files.dir.is_some() {
         if is_adopted && (!is_wanted || !is_kept || !is_there && part.files.has_failed()) {
             close_folder(cx, part);

@@ -17,6 +17,7 @@ use crate::files::FolderState;
 use crate::files::groups::{is_seal, root_stated_by, seals_path};
 use crate::replica::body::{KIND_FILE, deletes};
 use crate::replica::keys::document_id;
+use crate::replica::replication::link::Link;
 use crate::replica::replication::summaries;
 use crate::replica::{Body, Replica};
 use crate::space::Space;
@@ -40,12 +41,13 @@ pub(crate) fn is_default(cx: &Context, space: &Space, who: NodeId) -> bool {
     let lacks_keys =
         || members.rights_of(cx, &who).is_empty() || space.replica.missing_epochs(&[who]).contains_key(&who);
     members.gives_history()
-        && (is_for_guests(space) || members.gets_present(&cx.me))
+        && (is_directory(space) || members.gets_present(&cx.me))
         && lacks_keys()
         && has_past()
 }
 
-pub(crate) fn is_for_guests(space: &Space) -> bool {
+/// Whether a space is a directory of another one on this device.
+pub(crate) fn is_directory(space: &Space) -> bool {
     space.guest_share.place().is_some_and(|place| place.dir().is_some())
 }
 
@@ -135,12 +137,20 @@ fn hold(replica: &mut Replica, path: &RelPath, content: &Content) {
 pub(crate) fn ask(cx: &mut Context, space: &mut Space, peer: NodeId) -> bool {
     let Space { replica, links, guest_share, .. } = space;
     guest_share.asked.take_if(|(who, at)| !links.contains_key(who) || *at + ANSWER_LIMIT <= cx.now);
+    // Only the host that has admitted this guest is sure to have all deletions from before that.
+    let operations_of = |link: &Link| link.theirs.map(|it| it.operations);
+    let is_level = |link: &Link| {
+        let granters = replica.members.granters_of(&cx.me);
+        let mut connected = granters.iter().filter_map(|it| links.get(it));
+        granters.contains(&peer) || connected.all(|it| operations_of(it) == operations_of(link))
+    };
     let is_able = replica.awaited_keys() > 0
         && !replica.members.gets_present(&peer)
         && links.get(&peer).is_some_and(|link| {
             link.can(ABILITY_KEYS)
                 && link.rights.contains(Rights::MANAGE)
                 && !link.is_owed()
+                && is_level(link)
                 && link.theirs.is_some_and(|it| it.control == summaries::fingerprints(replica).0)
         });
     if !is_able || guest_share.asked.is_some() {

@@ -49,11 +49,16 @@ impl Welcome {
 }
 
 /// Takes the next step for a device that has waited `since` a time. Returns whether the space can admit it now.
-pub(crate) fn prepare(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, since: Duration) -> bool {
+/// The wait begins anew after a pause or a held deletion.
+pub(crate) fn prepare(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, since: &mut Duration) -> bool {
     // A restored device admits nobody.
-    let is_host = |it: &&Space| present::is_for_guests(it) && it.signer.check_not_restored().is_ok();
+    let is_host = |it: &&Space| present::is_directory(it) && it.signer.check_not_restored().is_ok();
     let Some(part) = spaces.get(&id).filter(is_host) else { return true };
-    if cx.now < since + MEMBERS_LIMIT && awaits_members(spaces, part) {
+    if holds_changes_back(spaces, part) {
+        *since = cx.now;
+        return false;
+    }
+    if cx.now < *since + MEMBERS_LIMIT && awaits_members(spaces, part) {
         return false;
     }
     let part = spaces.get_mut(&id).expect("it was just found");
@@ -68,7 +73,7 @@ pub(crate) fn prepare(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, since:
         }
         return false;
     }
-    if present::may_have_deletions(part) || !survey(cx, spaces, id, since) {
+    if present::may_have_deletions(part) || !survey(cx, spaces, id, *since) {
         return false;
     }
     let Space { replica, guest_share, files, .. } = &spaces[&id];
@@ -77,6 +82,17 @@ pub(crate) fn prepare(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, since:
         && !guest_share.awaits_deletion()
         && files.paths.without_rules().next().is_none()
         && mirror::pass_on_missed(cx, spaces, id)
+}
+
+/// Whether a deletion may wait for the user. A guest would get that file: from this host, or from another one.
+fn holds_changes_back(spaces: &Spaces, part: &Space) -> bool {
+    let Some(place) = part.guest_share.place() else { return false };
+    let holds_deletion = |outer: &Space| {
+        let (deletions, tree) = (&outer.files.deletions, &outer.tree);
+        let held = deletions.held_contents(tree).map(|(path, _)| path);
+        held.chain(deletions.undecided(tree)).any(|path| place.path.holds(&path))
+    };
+    part.paused || spaces.get(&place.outer).is_some_and(|outer| outer.paused || holds_deletion(outer))
 }
 
 /// Whether the outer space may be about to change the directory.
