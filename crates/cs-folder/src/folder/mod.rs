@@ -101,6 +101,8 @@ pub struct Folder<F: Vfs> {
     pub(crate) emptying: BTreeMap<RelPath, Emptying>,
     /// Paths that differ from the index, for the next scan.
     pub(crate) dirty: BTreeSet<RelPath>,
+    /// The inode of each path that a scan has found to be no private one, until the index has it.
+    pub(crate) judged: BTreeMap<RelPath, u64>,
     /// Paths with a change that was reported and not confirmed. It is not reported again.
     pub(crate) awaiting: BTreeSet<RelPath>,
     pub(crate) withdrawn: Withdrawn,
@@ -188,6 +190,7 @@ impl<F: Vfs> Folder<F> {
             staged: BTreeMap::new(),
             emptying,
             dirty,
+            judged: BTreeMap::new(),
             awaiting: BTreeSet::new(),
             withdrawn: Withdrawn::default(),
             overtaken: BTreeSet::new(),

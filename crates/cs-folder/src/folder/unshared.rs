@@ -175,16 +175,13 @@ impl<F: Vfs> Folder<F> {
     }
 
     /// Returns whether a path was ignored under this or another name, and must therefore stay here.
-    pub(crate) fn stays_private(
-        &mut self,
-        scan: &Scan<F>,
-        path: &RelPath,
-        stat: &Stat,
-    ) -> Result<bool, FolderError> {
+    pub(crate) fn stays_private(&mut self, path: &RelPath, stat: &Stat) -> Result<bool, FolderError> {
         let is_familiar = self.renames.has_left(stat.inode)
-            || scan.dirty.contains(path)
+            || self.judged.get(path) == Some(&stat.inode)
             || self.scan_problems.contains_key(path);
-        Ok(self.rules.stays_private(&self.vfs, &mut self.index, (path, stat), is_familiar)?)
+        let is_private = self.rules.stays_private(&self.vfs, &mut self.index, (path, stat), is_familiar)?;
+        self.judged.extend((!is_private).then(|| (path.clone(), stat.inode)));
+        Ok(is_private)
     }
 
     /// Stores what is ignored at the end of a scan.

@@ -551,7 +551,7 @@ impl<F: Vfs> Folder<F> {
         if self.is_interim(&path)? || self.holds_back(scan, &path, &stat)? {
             return Ok(());
         }
-        if self.stays_private(scan, &path, &stat)? {
+        if self.stays_private(&path, &stat)? {
             return Ok(self.stale.find(&self.vfs, &mut self.index, &self.withdrawn, &path)?);
         }
         let traits = self.vfs.traits();
@@ -651,6 +651,7 @@ impl<F: Vfs> Folder<F> {
             entry = Entry { stat: Some(stat), content, versions, pending: true, racy, source, is_chosen };
         }
         self.index.put_entry(path, &entry)?;
+        self.judged.remove(path);
         if let Some(old) = left {
             // Both halves are reported together, so that other devices can rename the file too.
             self.report(scan, path, entry.clone(), sink);
@@ -709,6 +710,7 @@ impl<F: Vfs> Folder<F> {
         }
         self.scan_problems.append(&mut scan.problems);
         self.dirty.extend(self.placeholders.tidy(&self.scan_problems));
+        self.judged.retain(|path, _| self.dirty.contains(path));
     }
 }
 
