@@ -63,7 +63,11 @@ impl Files {
             self.paths.edit(&path, |state| state.is_unrecorded = false);
             // A damaged file holds no version, and without one nothing would be fetched.
             let is_stray = self.is_damaged(&path) && !view.tree.has(&path);
-            if view.is_unrecorded(&path) || view.holds_dropped(&path) || is_stray {
+            if view.is_unrecorded(&path)
+                || view.holds_dropped(&path)
+                || view.holds_own_void(cx, &path)
+                || is_stray
+            {
                 self.edited(&path);
                 self.send(cx, Instruction::report(path));
             }
@@ -87,11 +91,20 @@ impl View<'_> {
     /// Whether the folder has an edit of this device from another era. A change of the era signs those again. So
     /// damage has taken that era, and also the record of following it.
     fn holds_own_dropped(&self, cx: &Context, path: &RelPath) -> bool {
-        let Replica { eras, members, .. } = self.replica;
+        self.holds_own(cx, path, |id| self.replica.eras.dropped.contains(id))
+    }
+
+    /// Whether the folder has an edit of this device that a succession has left out. Following that signs such an edit
+    /// again, but not while damage has taken its key.
+    fn holds_own_void(&self, cx: &Context, path: &RelPath) -> bool {
+        self.holds_own(cx, path, |id| self.tree.is_void(id))
+    }
+
+    fn holds_own(&self, cx: &Context, path: &RelPath, is_meant: impl Fn(&OpId) -> bool) -> bool {
+        let members = &self.replica.members;
         let is_own = |id: &OpId| cx.store.operation(id).is_some_and(|it| members.is_own(&it.author));
         let mut held = self.tree.node(path).into_iter().flat_map(|node| node.on_disk.iter());
-        held.any(|id| eras.dropped.contains(id) && is_own(id))
-            && shut_out(&members.graph).all(|it| *it != cx.me)
+        held.any(|id| is_meant(id) && is_own(id)) && shut_out(&members.graph).all(|it| *it != cx.me)
     }
 
     /// Whether a version of a path names a lost statement. It cannot count until a peer returns that.

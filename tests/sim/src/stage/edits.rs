@@ -193,7 +193,9 @@ impl Stage {
             if onto == Onto::Exchange {
                 self.world.ledger.note_vacated(to);
             }
-            let is_edited = self.model.edited_texts.contains(from);
+            // Without an index, nothing shows that the new name has the text of a document.
+            let is_edited =
+                self.model.edited_texts.contains(from) || self.model.without_index.contains(&folder.0);
             self.model.edited_texts.extend(is_edited.then(|| to.to_owned()));
             *self.world.ledger.arrived.entry(to.to_owned()).or_default() |= is_edited;
         }
