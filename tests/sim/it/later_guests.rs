@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cs_folder::{Rename, Vfs};
-use cs_proto::api::{Access, InviteWith, Invited, Obstacle, Ours, ProblemCode, Reply, Request};
+use cs_proto::api::{Access, InviteWith, Invited, LogEntry, Obstacle, Ours, ProblemCode, Reply, Request};
 use cs_sim::World;
 use cs_sim::scene::{self, file, path, put, world_of};
 
@@ -319,6 +319,38 @@ fn a_guest_gets_no_deleted_file_from_a_host_that_its_inviter_cannot_reach() {
         Device(&mut world, 0).remove("p/deleted");
         join(&mut world, LATER, None);
         assert_eq!(changes(&mut world, LATER, &part), ["same"], "{seed}");
+    }
+}
+
+#[test]
+fn nor_an_old_version_that_an_absent_host_brings_along_later() {
+    for is_deleted in [true, false] {
+        let (mut world, part) = world(25, &["same"]);
+        let other = add_host(&mut world);
+        world.ask(0, Request::Pause { space: Some(part.clone()) }).unwrap().unwrap();
+        put(&mut world, other, "p/x", b"old");
+        world.run_for(Duration::from_secs(10)).unwrap();
+        world.kill(0);
+        let changed_ms = world.unix_ms(other);
+        match is_deleted {
+            true => Device(&mut world, other).remove("p/x"),
+            false => put(&mut world, other, "p/x", b"newer"),
+        }
+        world.run_for(Duration::from_secs(10)).unwrap();
+        let ticket = invite_by(&mut world, other, None).invitation;
+        world
+            .ask(LATER, Request::Join { ticket, folder: Some("/g".into()), limit_s: None })
+            .unwrap()
+            .unwrap();
+        world.start_after(0, Duration::ZERO);
+        world.run_for(Duration::from_millis(100)).unwrap();
+        world.ask(0, Request::Resume { space: None }).unwrap().unwrap();
+        rest(&mut world);
+        let log = Request::Log { space: Some(part), path: None, limit: usize::MAX };
+        let Some(Ok(Reply::Log { entries })) = world.ask_now(LATER, log) else { panic!("no log") };
+        let is_old = |it: &LogEntry| it.path == "x" && it.unix_ms < changed_ms;
+        assert!(!entries.iter().any(is_old), "{entries:?}");
+        assert_eq!(of_guest(&world, LATER, "x"), (!is_deleted).then(|| "newer".to_owned()));
     }
 }
 

@@ -250,15 +250,22 @@ impl Draw {
         if rests {
             return [Action::Rest, join].map(|action| Step { after_ms: 0, action }).into();
         }
-        // No other host hears of the deletion: the inviter is paused, or has met nobody since its start.
-        let mut actions = vec![Action::Write { node, space, path: path.clone(), len: 100 }];
-        if self.has(Feature::Decisions) {
-            actions.push(Action::Pause { node, space: GUEST_SPACE, paused: true });
-        } else {
-            actions.push(Action::Partition { sides: 1 << node | 1 << guest });
-            actions.push(Action::Kill { node, down_ms: 100 });
-        }
-        actions.extend([Action::Delete { node, space, path }, join]);
+        let write = Action::Write { node, space, path: path.clone(), len: 100 };
+        let delete = Action::Delete { node, space, path };
+        let pause = |node, paused| Action::Pause { node, space: GUEST_SPACE, paused };
+        let actions = match self.has(Feature::Decisions).then(|| self.one(&[Role::Device])) {
+            // The inviter has met nobody since its start.
+            None => {
+                let apart = Action::Partition { sides: 1 << node | 1 << guest };
+                vec![write, apart, Action::Kill { node, down_ms: 100 }, delete, join]
+            }
+            Some(host) if host == node => vec![write, pause(node, true), delete, join],
+            // Another host comes back with its own version of the file.
+            Some(host) => {
+                let away = Action::Stop { node: host, down_ms: 29_900 };
+                vec![Action::Rest, pause(host, true), write, away, delete, join, pause(host, false)]
+            }
+        };
         actions.into_iter().map(|action| Step { after_ms: 10_000, action }).collect()
     }
 

@@ -16,7 +16,7 @@ use crate::replica::replication::Summary;
 use crate::replica::replication::summaries::NO_FOLDER;
 use crate::space::Space;
 use crate::space::guests::share::Place;
-use crate::space::guests::{around, bridge, directory, filter, overtaking};
+use crate::space::guests::{around, bridge, directory, filter, overtaking, present};
 use crate::space::spaces::Spaces;
 
 /// Keeps the parts of all spaces in line with their outer spaces.
@@ -43,6 +43,7 @@ impl Hosting {
                     mind_folder(cx, part, others);
                 }
                 filter::pass_on(cx, part, others);
+                present::answer_questions(cx, part, others);
             });
         }
         let is_due = |space: &&Space| space.guest_share.overtaking.timeout().is_some_and(|at| at <= cx.now);

@@ -13,14 +13,16 @@ use cs_store::Operation;
 use cs_transport::wire::Lane;
 
 use crate::base::context::Context;
-use crate::files::FolderState;
 use crate::files::groups::{is_seal, root_stated_by, seals_path};
+use crate::files::tree::{Head, PathNode};
+use crate::files::versions::lineage;
+use crate::files::{FolderState, is_alike};
 use crate::replica::body::{KIND_FILE, deletes};
 use crate::replica::keys::document_id;
-use crate::replica::replication::link::Link;
 use crate::replica::replication::summaries;
 use crate::replica::{Body, Replica};
 use crate::space::Space;
+use crate::space::spaces::Spaces;
 
 /// After this time without an answer, the question may go to another manager.
 const ANSWER_LIMIT: Duration = Duration::from_secs(60);
@@ -137,21 +139,20 @@ fn hold(replica: &mut Replica, path: &RelPath, content: &Content) {
 pub(crate) fn ask(cx: &mut Context, space: &mut Space, peer: NodeId) -> bool {
     let Space { replica, links, guest_share, .. } = space;
     guest_share.asked.take_if(|(who, at)| !links.contains_key(who) || *at + ANSWER_LIMIT <= cx.now);
-    // Only the host that has admitted this guest is sure to have all deletions from before that.
-    let operations_of = |link: &Link| link.theirs.map(|it| it.operations);
-    let is_level = |link: &Link| {
-        let granters = replica.members.granters_of(&cx.me);
-        let mut connected = granters.iter().filter_map(|it| links.get(it));
-        granters.contains(&peer) || connected.all(|it| operations_of(it) == operations_of(link))
+    let can_answer = |who: &NodeId| {
+        !replica.members.gets_present(who)
+            && links.get(who).is_some_and(|it| it.can(ABILITY_KEYS) && it.rights.contains(Rights::MANAGE))
+    };
+    // Only the host that has admitted this guest is sure to know all deletions from before that.
+    let is_best = || {
+        let inviters = replica.members.granters_of(&cx.me);
+        inviters.contains(&peer) || !inviters.iter().any(can_answer)
     };
     let is_able = replica.awaited_keys() > 0
-        && !replica.members.gets_present(&peer)
+        && can_answer(&peer)
+        && is_best()
         && links.get(&peer).is_some_and(|link| {
-            link.can(ABILITY_KEYS)
-                && link.rights.contains(Rights::MANAGE)
-                && !link.is_owed()
-                && is_level(link)
-                && link.theirs.is_some_and(|it| it.control == summaries::fingerprints(replica).0)
+            !link.is_owed() && link.theirs.is_some_and(|it| it.control == summaries::fingerprints(replica).0)
         });
     if !is_able || guest_share.asked.is_some() {
         return guest_share.asked.is_some();
@@ -173,7 +174,10 @@ pub(crate) fn ask(cx: &mut Context, space: &mut Space, peer: NodeId) -> bool {
 pub(crate) fn take_message(cx: &mut Context, space: &mut Space, peer: NodeId, message: Keys) {
     let was_asked = space.guest_share.asked.is_some_and(|(who, _)| who == peer);
     match message {
-        Keys::Want(pairs) => answer(cx, space, &peer, &pairs),
+        Keys::Want(pairs) if space.guest_share.place().is_some() => {
+            space.guest_share.questions.insert(peer, pairs.to_vec());
+        }
+        Keys::Want(pairs) => answer(cx, (space, None), &peer, &pairs),
         Keys::Answer(pairs) if was_asked => {
             take_keys(cx, space, &pairs);
             go_on(cx, space, peer);
@@ -184,25 +188,62 @@ pub(crate) fn take_message(cx: &mut Context, space: &mut Space, peer: NodeId, me
     }
 }
 
-fn answer(cx: &mut Context, space: &Space, peer: &NodeId, wanted: &[u8]) {
+/// Answers the questions that a part has got. Its outer space may know of later changes.
+pub(super) fn answer_questions(cx: &mut Context, part: &mut Space, others: &Spaces) {
+    let outer = part.guest_share.place().and_then(|place| others.get(&place.outer));
+    for (peer, wanted) in std::mem::take(&mut part.guest_share.questions) {
+        answer(cx, (part, outer), &peer, &wanted);
+    }
+}
+
+fn answer(cx: &mut Context, (space, outer): (&Space, Option<&Space>), peer: &NodeId, wanted: &[u8]) {
     let may_read = space.links.get(peer).is_some_and(|link| link.rights.contains(Rights::READ));
     let has_all = space.replica.has_opened_all() && !may_have_deletions(space);
     let is_due = may_read && has_all && space.replica.members.gets_present(peer);
-    let pair = |(id, held)| Some([id, key_for(cx, space, OpId::from_bytes(id), held)?].concat());
+    let pair = |(id, held)| Some([id, key_for(cx, (space, outer), OpId::from_bytes(id), held)?].concat());
     let pairs: Option<Vec<_>> = is_due.then(|| split_pairs(wanted).map(pair).collect()).flatten();
     send(cx, space, peer, pairs.map_or(Keys::Unable, |pairs| Keys::Answer(pairs.concat().into())));
 }
 
-/// Returns the answer for an operation. `None` if that is not in effect here.
-fn key_for(cx: &Context, space: &Space, id: OpId, held: [u8; 32]) -> Option<[u8; 32]> {
+/// Returns the answer for an operation. `None` if that is not in effect here, or is about to be deleted.
+fn key_for(
+    cx: &Context,
+    (space, outer): (&Space, Option<&Space>),
+    id: OpId,
+    held: [u8; 32],
+) -> Option<[u8; 32]> {
     let replica = &space.replica;
     let operation = replica.stored_operation(cx, &id).filter(|_| !replica.early.contains(&id))?;
-    let is_due =
-        |body: Body| is_present(space, &id, &body) || concerns_held(cx, space, &operation, &body, held);
-    match replica.open_body(&operation).is_some_and(is_due) {
-        true => replica.keys.key_of(operation.epoch, &operation.aad(), &operation.sealed),
-        false => Some(NONE),
+    let Some(body) = replica.open_body(&operation) else { return Some(NONE) };
+    let key = || replica.keys.key_of(operation.epoch, &operation.aad(), &operation.sealed);
+    if concerns_held(cx, space, &operation, &body, held) {
+        return key();
+    } else if !is_present(space, &id, &body) {
+        return Some(NONE);
     }
+    match outer.and_then(|outer| replacement_outside(cx, (space, outer), &body, operation.clock)) {
+        Some(node) if node.is_settled() => Some(NONE),
+        Some(node) if node.is_gone() => None,
+        _ => key(),
+    }
+}
+
+/// Returns the path in the outer space, if that has had the content of a version, and has replaced it. A host that was
+/// away may bring such a version to the part long after that.
+fn replacement_outside<'a>(
+    cx: &Context,
+    (part, outer): (&Space, &'a Space),
+    body: &Body,
+    clock: u64,
+) -> Option<&'a PathNode> {
+    let Body::File(file) = body else { return None };
+    let there = part.guest_share.place()?.outside(&file.path)?;
+    let node = outer.tree.node(&there).filter(|_| matches!(file.content, Content::File { .. }))?;
+    let is_it = |it: &Head| is_alike(&it.content, &file.content);
+    // A guest may have restored it since.
+    let is_earlier = file.is_passed_on() || clock < node.winner()?.clock;
+    let is_replaced = is_earlier && !node.heads().iter().any(is_it);
+    (is_replaced && lineage(cx, &outer.replica, &outer.tree, &there).any(|it| is_it(&it))).then_some(node)
 }
 
 fn take_keys(cx: &mut Context, space: &mut Space, pairs: &[u8]) {

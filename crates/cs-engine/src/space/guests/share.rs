@@ -92,6 +92,8 @@ pub(crate) struct GuestShare {
     pub(super) hosted: BTreeMap<SpaceId, Place>,
     /// The manager that was asked for keys and has not answered, and when.
     pub(super) asked: Option<(NodeId, Duration)>,
+    /// The questions for keys that guests have just asked.
+    pub(super) questions: BTreeMap<NodeId, Vec<u8>>,
     stands_by: bool,
     /// Changes in the folder for which no version has arrived.
     unmatched: BTreeMap<RelPath, Content>,
