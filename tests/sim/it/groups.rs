@@ -575,26 +575,50 @@ fn the_log_of_a_device_that_may_only_read_leaves_with_its_database() {
 }
 
 #[test]
-fn the_branches_of_a_device_that_may_only_read_stay_reachable() {
-    let mut world = devices(10, &[Access::Read]);
-    Device(&mut world, 1).branch("heads/mine", 7);
-    for number in 2..4 {
+fn a_repository_that_a_reader_has_changed_stays_as_it_is_until_a_revert() {
+    fn rename(world: &mut World, node: usize) {
+        world.edit(node, "/d", &["p", "q"], |vfs| {
+            vfs.rename(&path("p"), &path("q"), Rename::NoReplace).unwrap()
+        });
+    }
+    for (renamer, has_branch) in [(None, true), (Some(0), true), (Some(1), false)] {
+        let mut world = devices(10, &[Access::Read]);
+        if has_branch {
+            Device(&mut world, 1).branch("heads/mine", 7);
+        } else {
+            rename(&mut world, 1);
+        }
         world.run_for(5 * SECOND).unwrap();
-        Device(&mut world, 0).commit(number);
-        world.run_for(10 * SECOND).unwrap();
-        assert_eq!(Device(&mut world, 1).reachable("p/.git/refs"), (1..=number).chain([7]).collect());
+        Device(&mut world, 0).commit(2);
+        if renamer == Some(0) {
+            world.run_for(5 * SECOND).unwrap();
+            rename(&mut world, 0);
+        }
+        world.run_for(30 * SECOND).unwrap();
+        if has_branch {
+            assert_eq!(Device(&mut world, 1).reachable("p/.git/refs"), [1, 7].into(), "{renamer:?}");
+        }
+        let problems = world.spaces(1).remove(0).problems;
+        assert!(problems.iter().any(|it| it.why.contains("drops your branches")), "{renamer:?} {problems:?}");
+
+        world.ask(1, Request::Revert { space: None, path: String::new() }).unwrap().unwrap();
+        converge(&mut world);
+        let refs = if renamer == Some(0) { "q/.git/refs" } else { "p/.git/refs" };
+        assert_eq!(Device(&mut world, 1).reachable(refs), [1, 2].into(), "{renamer:?}");
     }
 }
 
 #[test]
-fn a_repository_that_a_reader_has_renamed_comes_back_whole_with_its_next_change() {
-    let mut world = devices(10, &[Access::Read]);
-    world.edit(1, "/d", &["p", "q"], |vfs| vfs.rename(&path("p"), &path("q"), Rename::NoReplace).unwrap());
-    world.run_for(5 * SECOND).unwrap();
-    Device(&mut world, 0).commit(2);
+fn a_renamed_repository_keeps_its_old_name_while_git_has_a_lock_there() {
+    let mut world = devices(10, &[Access::Write]);
+    Device(&mut world, 1).put("p/.git/index.lock", "");
+    world.edit(0, "/d", &["p", "q"], |vfs| vfs.rename(&path("p"), &path("q"), Rename::NoReplace).unwrap());
     world.run_for(30 * SECOND).unwrap();
-    let reachable = ["p", "q"].map(|top| Device(&mut world, 1).reachable(&format!("{top}/.git/refs")));
-    assert_eq!(reachable, [[1, 2].into(), [1].into()]);
+    let mut device = Device(&mut world, 1);
+    assert_eq!((device.reachable("p/.git/refs"), device.text("q/.git/index.lock")), ([1].into(), None));
+    device.remove("p/.git/index.lock");
+    converge(&mut world);
+    assert_eq!(Device(&mut world, 1).text("p/.git/HEAD"), None);
 }
 
 #[test]

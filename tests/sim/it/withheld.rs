@@ -265,33 +265,61 @@ fn with_interim_settings(seed: u64) -> World {
     put(&mut world, 1, "r/.git/HEAD", b"ref: refs/heads/main\n");
     put(&mut world, 1, CONFIG, &[RISKY, b"[extensions]\nobjectformat = sha256\n"].concat());
     assert_eq!(decide(&mut world, WithheldAction::List), [CONFIG]);
-    assert_interim(&world, CONFIG);
+    assert_interim(&world, 0, CONFIG);
     world
 }
 
-fn assert_interim(world: &World, name: &str) {
-    let text = String::from_utf8(file(world, 0, name).unwrap()).unwrap();
+fn assert_interim(world: &World, node: usize, name: &str) {
+    let text = String::from_utf8(file(world, node, name).unwrap()).unwrap();
     assert!(text.contains("\n[core]\n[extensions]\n\tobjectformat = sha256\n"), "{text}");
 }
 
 #[test]
-fn a_new_repository_has_the_harmless_settings_while_the_others_wait_and_edits_of_these_stay_here() {
+fn a_new_repository_has_the_harmless_settings_while_the_others_wait() {
     let mut world = with_interim_settings(10);
     let whole = file(&world, 1, CONFIG);
-    let edited = [&file(&world, 0, CONFIG).unwrap()[..], b"[user]\nname = me\n"].concat();
-    put(&mut world, 0, CONFIG, &edited);
-    world.run_for(Duration::from_secs(10)).unwrap();
     world.lose_indexes(0);
     world.start_after(0, Duration::from_secs(1));
     assert_eq!(decide(&mut world, WithheldAction::List), [CONFIG]);
-    assert_eq!([0, 1].map(|node| file(&world, node, CONFIG)), [Some(edited.clone()), whole.clone()]);
+    assert_interim(&world, 0, CONFIG);
+    assert_eq!(file(&world, 1, CONFIG), whole);
 
     decide(&mut world, WithheldAction::Allow);
     world.converge(Duration::from_secs(60)).unwrap();
     assert_eq!((file(&world, 0, CONFIG), conflicts(&mut world, 0).len()), (whole, 0));
-    let kept = world.directory(0, "/d").unwrap().list(Some(&path(".cosync/kept"))).unwrap();
-    let read = |(name, _): &(Vec<u8>, _)| file(&world, 0, &format!(".cosync/kept/{}", name.escape_ascii()));
-    assert!(kept.iter().filter_map(read).any(|bytes| bytes == edited), "the edit is an old version");
+}
+
+#[test]
+fn an_edit_of_interim_settings_is_a_conflict_whose_sides_both_work() {
+    let mut world = with_interim_settings(12);
+    let edited = [&file(&world, 0, CONFIG).unwrap()[..], b"[user]\nname = me\n"].concat();
+    put(&mut world, 0, CONFIG, &edited);
+    world.run_for(Duration::from_secs(30)).unwrap();
+    assert_eq!((file(&world, 0, CONFIG), conflicts(&mut world, 1).len()), (Some(edited), 1));
+    assert_interim(&world, 1, CONFIG);
+}
+
+#[test]
+fn a_copy_of_a_repository_shares_its_interim_settings() {
+    let mut world = with_interim_settings(13);
+    for name in ["HEAD", "config"] {
+        let bytes = file(&world, 0, &format!("r/.git/{name}")).unwrap();
+        put(&mut world, 0, &format!("copy/.git/{name}"), &bytes);
+    }
+    assert_eq!(decide(&mut world, WithheldAction::List), [CONFIG]);
+    assert_interim(&world, 1, "copy/.git/config");
+}
+
+#[test]
+fn interim_settings_replace_no_others_after_a_rename_while_their_author_is_away() {
+    let mut world = with_interim_settings(14);
+    let whole = file(&world, 1, CONFIG);
+    world.kill(1);
+    rename(&mut world, 0, ["r", "s"]);
+    world.run_for(Duration::from_secs(120)).unwrap();
+    world.start_after(1, Duration::ZERO);
+    world.run_for(Duration::from_secs(60)).unwrap();
+    assert_eq!((file(&world, 1, "s/.git/config"), conflicts(&mut world, 1).len()), (whole, 0));
 }
 
 #[test]
@@ -302,7 +330,7 @@ fn interim_settings_go_along_with_their_repository_and_leave_with_it() {
         rename(&mut world, renamer, ["r", "s"]);
         world.run_for(Duration::from_secs(30)).unwrap();
         assert_eq!(decide(&mut world, WithheldAction::List), ["s/.git/config"], "{renamer}");
-        assert_interim(&world, "s/.git/config");
+        assert_interim(&world, 0, "s/.git/config");
         assert_eq!(file(&world, 1, "s/.git/config"), whole);
         world.edit(1, "/d", &["s"], |vfs| vfs.remove_all(&path("s")));
         world.run_for(Duration::from_secs(30)).unwrap();

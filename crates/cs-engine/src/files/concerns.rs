@@ -57,7 +57,7 @@ impl Files {
     /// Takes the folder's list, and logs new damage.
     pub(crate) fn set_concerns(&mut self, cx: &mut Context, paths: BTreeMap<RelPath, Concern>) {
         let is_new = |(path, concern): &(&RelPath, &Concern)| {
-            **concern != Concern::Private && !self.concerns.contains_key(path)
+            !matches!(concern, Concern::Private | Concern::Interim) && !self.concerns.contains_key(path)
         };
         let count = paths.iter().filter(is_new).count() as u64;
         if count > 0 {
@@ -77,6 +77,22 @@ impl Files {
 
     pub(crate) fn is_private(&self, path: &RelPath) -> bool {
         path.ancestors().chain([path.clone()]).any(|at| self.concerns.get(&at) == Some(&Concern::Private))
+    }
+
+    pub(crate) fn is_interim(&self, path: &RelPath) -> bool {
+        self.concerns.get(path) == Some(&Concern::Interim)
+    }
+
+    /// Has the folder report the interim settings of the repositories for which the space has no others.
+    pub(crate) fn share_interim(&self, cx: &mut Context, view: View<'_>) {
+        for path in self.concerned(&[Concern::Interim]) {
+            // The settings that wait follow a rename later.
+            let may_follow =
+                || view.in_former_repositories(cx, self, path).iter().any(|it| view.tree.has(it));
+            if !view.tree.has(path) && self.groups.is_at_rest_above(view.tree, path) && !may_follow() {
+                self.send(cx, Instruction::allow(path.clone()));
+            }
+        }
     }
 
     pub(crate) fn is_damaged(&self, path: &RelPath) -> bool {

@@ -105,7 +105,7 @@ impl Files {
             .filter(move |(path, _, since)| is_long(*since) && self.paths.failure(path).is_none());
         let groups = self.groups.holds().filter(move |(root, hold, since)| match hold {
             GroupWait::Decision => tree.selection().keeps(root),
-            GroupWait::Program(_) => true,
+            GroupWait::Program(_) | GroupWait::Member(Wait::Refused) => true,
             _ => is_long(*since),
         });
         let groups = groups.take(WAITS_MAX).map(|(root, hold, _)| match hold {

@@ -265,6 +265,9 @@ impl Space {
             self.files.report_unrecorded(cx, View::new(&self.tree, &self.replica));
         }
         tend_damage(self, cx);
+        if self.signer.has_caught_up() {
+            self.files.share_interim(cx, self.file_view());
+        }
         let has_copy = |path: &RelPath| self.copies().is_backed(cx, path, |_| true);
         if let Some(answers) = self.files.old_versions.ask_copies(cx.now, has_copy) {
             self.files.old_versions.note_copies(cx.now, answers);

@@ -252,6 +252,7 @@ impl<F: Vfs> Folder<F> {
                 if self.damage.is_lost(&entry.content) { Concern::Damaged } else { Concern::Altered },
             );
         }
+        all.extend(self.interim_paths()?.into_iter().map(|path| (path, Concern::Interim)));
         all.extend(self.private_paths().map(|path| (path.clone(), Concern::Private)));
         Ok(all)
     }

@@ -259,6 +259,9 @@ pub enum Concern {
     Mended,
     /// An old version of it is damaged.
     OldVersionDamaged,
+    /// The folder has written this `config` of git itself, without the settings that wait. It is reported as an edit
+    /// only after [`Command::Allow`].
+    Interim,
 }
 
 /// A report of a folder to the core.

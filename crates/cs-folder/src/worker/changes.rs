@@ -69,6 +69,7 @@ impl<F: Vfs> Worker<F> {
     pub(super) fn allow(&mut self, path: RelPath, tell: &mut dyn FnMut(Event)) -> Result<(), FolderError> {
         match self.concerns.get(&path) {
             Some(Concern::Private) => self.folder.release_private(&path),
+            Some(Concern::Interim) => self.folder.interim.share(&path),
             Some(Concern::Damaged | Concern::Altered) => {
                 // The edit replaces the version that the file had.
                 let versions = self.folder.materialised(&path)?.map(|it| it.versions).unwrap_or_default();

@@ -264,6 +264,12 @@ impl Groups {
         self.roots.find(path).is_some_and(|(.., (role, _))| role != Role::Working)
     }
 
+    /// Whether the folder has the group of a path, and no change of it is under way.
+    pub(crate) fn is_at_rest_above(&self, tree: &Tree, path: &RelPath) -> bool {
+        let group = self.roots.find(path).filter(|_| !self.is_behind);
+        group.is_some_and(|(root, kind, _)| is_here(tree, root, kind) && !self.active.contains(root))
+    }
+
     /// Whether a path belongs to a group in which a device has not sealed its change yet.
     pub(crate) fn is_open_by(&self, author: &NodeId, path: &RelPath) -> bool {
         let ledger = self.roots.find(path).and_then(|(root, ..)| self.ledgers.get(root));

@@ -118,6 +118,9 @@ pub(super) fn order(changes: Vec<Change>) -> Vec<Permit> {
 impl fmt::Display for GroupWait {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let what = match self {
+            Self::Member(Wait::Refused) => {
+                "`cosync revert`, which drops your branches and commits there; copy it first to keep them"
+            }
             Self::Member(wait) => return write!(f, "its files change together, and for one of them {wait}"),
             Self::Rest => "the rest of a change; connect the device that made it",
             Self::OwnChange => "a pause in your changes, so that its files can be read together",

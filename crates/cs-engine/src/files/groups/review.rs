@@ -365,7 +365,6 @@ impl Review<'_, '_> {
             Phase::Staged if is_calm => {
                 let (unless_open, unless_present) = kind.signs_of_use(root, batch.iter().map(Permit::path));
                 let rescue = rescue.filter(|label| !self.members.has_rescued(label));
-                let rescue = rescue.or_else(|| self.label_for_refused(cx));
                 let mut terms = Terms::new(unless_open, unless_present, rescue);
                 let is_working =
                     |it: &&Permit| matches!(self.members.part(it.path()), Some((Role::Working, _)));
@@ -498,21 +497,29 @@ impl Review<'_, '_> {
             }
         }
         if has_inner {
-            changes.extend(self.refused());
+            match self.unshared_ref() {
+                Some(path) => {
+                    (hold, self.effects.awaited) = (Some(GroupWait::Member(Wait::Refused)), Some(path))
+                }
+                None => changes.extend(self.refused()),
+            }
         }
         hold.map_or(Ok(if has_inner { changes } else { Vec::new() }), Err)
     }
 
+    /// Returns a part of a repository's state that was changed here without the right to share it. Its commits may be
+    /// nowhere else, and git would not find them among the old versions.
+    fn unshared_ref(&self) -> Option<RelPath> {
+        let mut refused = self.planner.files.paths.refused().map(|(path, _)| path);
+        let is_state = |path: &&RelPath| matches!(self.members.part(path), Some((Role::State, _)));
+        refused.find(is_state).filter(|_| self.members.kind == Kind::Git).cloned()
+    }
+
     /// Returns the changes that undo what a program did here without the right to share it. Its
-    /// journal or branch would not fit the new state, and that needs what the program has removed.
+    /// journal would not fit the new state.
     pub(super) fn refused(&self) -> Vec<Change> {
-        let is_removed = self.planner.files.paths.is_refused(self.members.root);
         let undo = |(path, _): (&RelPath, _)| {
-            let is_needed = |role: Role| (role == Role::Object || is_removed) && self.planner.tree.has(path);
-            let (_, step) = self
-                .members
-                .part(path)
-                .filter(|(role, _)| *role == Role::State || *role != Role::Working && is_needed(*role))?;
+            let (_, step) = self.members.part(path).filter(|(role, _)| *role == Role::State)?;
             let permit = self.planner.plan(Intent::Restore, path).permit()?;
             (!self.planner.tree.is_unsettled(path)).then_some(Change {
                 permit,
@@ -528,13 +535,6 @@ impl Review<'_, '_> {
         let replaces_journal = step == Step::Journal
             && self.members.view.content_on_disk(cx, permit.path()).is_some_and(differs);
         Change { permit, step, replaces_journal }
-    }
-
-    /// Returns the name for the branches of this folder, if it has changed them without the right to share that.
-    fn label_for_refused(&self, cx: &Context) -> Option<String> {
-        let is_state = |(path, _): (&RelPath, _)| matches!(self.members.part(path), Some((Role::State, _)));
-        let has_any = self.members.kind == Kind::Git && self.planner.files.paths.refused().any(is_state);
-        has_any.then(|| format!("{}-{}", cx.me.short(), cx.unix_ms() / 1000))
     }
 
     /// Returns the name for the branches of this folder, if they have lost a conflict.

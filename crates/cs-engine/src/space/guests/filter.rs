@@ -31,7 +31,7 @@ pub(crate) struct Filter {
     /// Those at which it has just looked, until the folder of the part has read them again.
     surveyed: BTreeSet<RelPath>,
     /// Some counts of both spaces at the last comparison. It is repeated when one changes.
-    compared: Option<[usize; 11]>,
+    compared: Option<[usize; 12]>,
 }
 
 impl Filter {
@@ -204,6 +204,7 @@ pub(super) fn pass_on(cx: &mut Context, part: &mut Space, others: &mut Spaces) {
         part.files.left_out(&part.tree).paths,
         part.guest_share.stands_by().into(),
         outer.files.is_open().into(),
+        outer.files.concerned(&[Concern::Interim]).len(),
         part.guest_share
             .hosts
             .iter()
@@ -261,6 +262,7 @@ fn is_shared(spaces: &Spaces, part: &Space, path: &RelPath) -> bool {
             .any(|(_, node)| !node.on_disk.is_empty() && (node.needs_change() || !node.is_gone()))
             && !outer.files.is_private(&path)
             || outer.documents.within(&path).next().is_some()
+            || outer.files.is_interim(&path)
     })
 }
 

@@ -1,8 +1,10 @@
 //! Gives a repository the harmless part of its `config` while the whole file waits for consent. Without one, git
 //! knows no remote, and may misread the objects.
 //!
-//! The *interim* file is no version, and never leaves the device. Its first line marks it, so that it is recognised
-//! after an edit by git, a rename, or the loss of the index.
+//! Nobody has written this *interim* file, so a scan does not report it as an edit. Its first line has a hash of the
+//! rest, which shows that also after a rename, or the loss of the index. A user's change makes it an ordinary file.
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::disk::vfs::read_whole;
 use crate::disk::{Rename, Vfs, VfsFile};
@@ -11,14 +13,20 @@ use crate::folder::programs::CONFIG_MAX;
 use crate::folder::programs::config::harmless_git_settings;
 use crate::values::{FolderError, RelPath, TMP, VfsError, own};
 
-const MARK: &[u8] =
-    b"# cosync: this file is not synced. `cosync conflicts allow` replaces it by the complete one.\n";
+#[derive(Debug, Default)]
+pub(crate) struct Interim {
+    /// The harmless part of each `config` that waits, until its repository has arrived.
+    planned: BTreeMap<RelPath, String>,
+    /// The files that scans have left out.
+    met: BTreeSet<RelPath>,
+    /// Those for which the space has no other `config`, as in a copy of the repository. The next scan reports them.
+    shared: BTreeSet<RelPath>,
+}
 
-fn is_marked(vfs: &impl Vfs, path: &RelPath) -> bool {
-    let mut start = [0; MARK.len()];
-    path.name() == b"config"
-        && vfs.open(path).and_then(|file| file.read_at(0, &mut start)).is_ok()
-        && start == MARK
+impl Interim {
+    pub(crate) fn share(&mut self, path: &RelPath) {
+        self.shared.extend(self.met.take(path));
+    }
 }
 
 impl<F: Vfs> Folder<F> {
@@ -27,9 +35,7 @@ impl<F: Vfs> Folder<F> {
         if path.name() == b"config"
             && let Some(text) = read_whole(&self.vfs, refused, CONFIG_MAX)
         {
-            self.programs
-                .interim
-                .insert(path.clone(), harmless_git_settings(&text, path.ancestors().count()));
+            self.interim.planned.insert(path.clone(), harmless_git_settings(&text, path.ancestors().count()));
         }
     }
 
@@ -39,22 +45,41 @@ impl<F: Vfs> Folder<F> {
         let has_arrived = |config: &RelPath, _: &mut String| {
             RelPath::under(config.parent().as_ref(), b"HEAD").is_ok_and(|head| vfs.stat(&head).is_ok())
         };
-        for (path, text) in self.programs.interim.extract_if(.., has_arrived) {
+        for (path, text) in self.interim.planned.extract_if(.., has_arrived) {
             let is_known = self.index.entry(&path)?.is_some_and(|entry| entry.is_present());
             if !is_known && vfs.stat(&path) == Err(VfsError::NotFound) {
                 // After a failure, the next start plans it again.
-                let _ = write(vfs, &path, &text);
+                let _ = write(vfs, &path, text.as_bytes());
             }
         }
         Ok(())
     }
 
-    /// Whether a path holds an interim file. A version that another device has sent is none, even with the mark.
+    /// Whether a path holds an interim file that is no version.
     pub(crate) fn is_interim(&mut self, path: &RelPath) -> Result<bool, FolderError> {
-        Ok(is_marked(&self.vfs, path) && !self.index.entry(path)?.is_some_and(|entry| entry.is_present()))
+        Ok(path.name() == b"config"
+            && !self.index.entry(path)?.is_some_and(|entry| entry.is_present())
+            && read_whole(&self.vfs, path, CONFIG_MAX).is_some_and(|file| is_as_written(&file)))
     }
 
-    /// Moves an interim file to the old versions, since the user may have added settings.
+    /// Returns whether a scan leaves a path out, since it holds an interim file.
+    pub(crate) fn skips_interim(&mut self, path: &RelPath) -> Result<bool, FolderError> {
+        let skips = !self.interim.shared.remove(path) && self.is_interim(path)?;
+        self.interim.met.extend(skips.then(|| path.clone()));
+        Ok(skips)
+    }
+
+    /// Returns the interim files that scans have left out, and that are still there.
+    pub(crate) fn interim_paths(&mut self) -> Result<BTreeSet<RelPath>, FolderError> {
+        for path in self.interim.met.clone() {
+            if !self.is_interim(&path)? {
+                self.interim.met.remove(&path);
+            }
+        }
+        Ok(self.interim.met.clone())
+    }
+
+    /// Moves an interim file to the old versions, since git may be changing it just now.
     pub(crate) fn retire_interim(&mut self, path: &RelPath) -> Result<Result<(), VfsError>, FolderError> {
         if !self.is_interim(path)? {
             return Ok(Ok(()));
@@ -67,11 +92,20 @@ impl<F: Vfs> Folder<F> {
     }
 }
 
-fn write(vfs: &impl Vfs, path: &RelPath, text: &str) -> Result<(), VfsError> {
+fn first_line(settings: &[u8]) -> Vec<u8> {
+    let hash = &blake3::hash(settings).to_hex()[..16];
+    format!("# cosync has left out the settings that waited for consent ({hash}).\n").into_bytes()
+}
+
+fn is_as_written(file: &[u8]) -> bool {
+    file.split_at_checked(first_line(b"").len()).is_some_and(|(line, settings)| line == first_line(settings))
+}
+
+fn write(vfs: &impl Vfs, path: &RelPath, settings: &[u8]) -> Result<(), VfsError> {
     let tmp = own(&[TMP, b"config"]);
     let _ = vfs.remove_file(&tmp);
-    vfs.open_or_create(&tmp)?.write_at(0, &[MARK, text.as_bytes()].concat())?;
-    // Without its mark, the file would be an edit after a power cut.
+    vfs.open_or_create(&tmp)?.write_at(0, &[&first_line(settings), settings].concat())?;
+    // A part of the file would be an edit after a power cut.
     vfs.sync()?;
     vfs.rename(&tmp, path, Rename::NoReplace)
 }

@@ -4,7 +4,7 @@
 //! directory, and a directory when it gets its `HEAD`.
 
 pub(crate) mod config;
-mod interim;
+pub(crate) mod interim;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -31,8 +31,6 @@ pub(crate) struct Programs {
     hook_dirs: Option<Vec<String>>,
     /// The git directory whose files are being placed together. Its `HEAD` may not be there yet.
     pub(crate) placing: Option<RelPath>,
-    /// The harmless part of each `config` that waits, until its repository has arrived.
-    interim: BTreeMap<RelPath, String>,
 }
 
 impl Programs {

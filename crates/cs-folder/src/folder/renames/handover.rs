@@ -123,7 +123,10 @@ impl<F: Vfs> Handover<'_, F> {
             {
                 // Without their common files, the programs that have a database open overwrite each other's commits.
                 let database = database_of(old.as_bytes()).filter(|it| self.vfs.stat(it).is_ok());
-                if !self.is_synced(&old, is_dir)?
+                // git removes its lock by the old name, and the repository stays there until then.
+                let is_lock = name.ends_with(b".lock") && self.rules.is_in_git_dir(&old);
+                if !is_lock
+                    && !self.is_synced(&old, is_dir)?
                     && !database.map_or(Ok(false), |it| self.is_synced(&it, false))?
                     && self.vfs.rename(&old, &new, Rename::NoReplace).is_ok()
                 {
