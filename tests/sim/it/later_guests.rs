@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cs_folder::{Rename, Vfs};
-use cs_proto::api::{Access, InviteWith, Invited, LogEntry, Obstacle, Ours, ProblemCode, Reply, Request};
+use cs_proto::api::{Access, InviteWith, Invited, Obstacle, Ours, ProblemCode, Reply, Request};
 use cs_sim::World;
 use cs_sim::scene::{self, file, path, put, world_of};
 
@@ -346,12 +346,36 @@ fn nor_an_old_version_that_an_absent_host_brings_along_later() {
         world.run_for(Duration::from_millis(100)).unwrap();
         world.ask(0, Request::Resume { space: None }).unwrap().unwrap();
         rest(&mut world);
-        let log = Request::Log { space: Some(part), path: None, limit: usize::MAX };
-        let Some(Ok(Reply::Log { entries })) = world.ask_now(LATER, log) else { panic!("no log") };
-        let is_old = |it: &LogEntry| it.path == "x" && it.unix_ms < changed_ms;
-        assert!(!entries.iter().any(is_old), "{entries:?}");
+        assert!(!reads_version_before(&mut world, &part, changed_ms), "{is_deleted}");
         assert_eq!(of_guest(&world, LATER, "x"), (!is_deleted).then(|| "newer".to_owned()));
     }
+}
+
+#[test]
+fn nor_one_that_only_the_absent_host_has_ever_passed_on() {
+    let (mut world, part) = world(26, &["same"]);
+    let [other, member] = [(); 2].map(|()| add_host(&mut world));
+    world.ask(member, Request::Pause { space: Some(part.clone()) }).unwrap().unwrap();
+    [1, other].into_iter().for_each(|node| world.kill(node));
+    put(&mut world, member, "p/x", b"old");
+    world.run_for(Duration::from_secs(10)).unwrap();
+    world.kill(0);
+    Device(&mut world, member).remove("p/x");
+    world.run_for(Duration::from_secs(10)).unwrap();
+    world.start_after(other, Duration::ZERO);
+    world.run_for(Duration::from_secs(60)).unwrap();
+    let (ticket, joined_ms) = (invite_by(&mut world, other, None).invitation, world.unix_ms(other));
+    world.ask(LATER, Request::Join { ticket, folder: Some("/g".into()), limit_s: None }).unwrap().unwrap();
+    world.start_after(0, Duration::ZERO);
+    world.run_for(Duration::from_secs(60)).unwrap();
+    assert!(!reads_version_before(&mut world, &part, joined_ms));
+}
+
+/// Whether the later guest can read a version of `x` from before a time.
+fn reads_version_before(world: &mut World, part: &str, unix_ms: u64) -> bool {
+    let log = Request::Log { space: Some(part.into()), path: None, limit: usize::MAX };
+    let Some(Ok(Reply::Log { entries })) = world.ask_now(LATER, log) else { panic!("no log") };
+    entries.iter().any(|it| it.path == "x" && it.unix_ms < unix_ms)
 }
 
 #[test]

@@ -329,6 +329,12 @@ impl Stage {
             self.world.machines[node].loses_events = false;
             self.world.scan(node)?;
         }
+        // A restored index is from before the damage, so only the scrub reads that file again.
+        for (node, _) in Vec::from_iter(self.model.unread_damage.keys().copied()) {
+            if self.model.restored.contains(&node) {
+                self.world.scrub(node)?;
+            }
+        }
         let end = self.world.now() + Duration::from_secs(100);
         while !self.pending.is_empty() && self.world.now() < end {
             self.world.run_for(Duration::from_secs(1))?;

@@ -17,7 +17,7 @@ use crate::files::tree::PathNode;
 use crate::replica::drafts::{Draft, Edit};
 use crate::space::Space;
 use crate::space::guests::mirror;
-use crate::space::guests::{apart, directory, same_files};
+use crate::space::guests::{apart, directory, outdated, same_files};
 use crate::space::spaces::Spaces;
 
 /// The paths of a part that wait.
@@ -218,6 +218,7 @@ pub(super) fn pass_on(cx: &mut Context, part: &mut Space, others: &mut Spaces) {
     outer.guest_share.hosted.extend(hosted.map(|place| (part.id, place.clone())));
     mirror::take_back_overruled(cx, part, outer);
     mirror::supersede_outdated(cx, part, outer);
+    outdated::supersede(cx, part, outer);
     part.files.paths.left_to_outer = part.guest_share.stands_by().then(|| mirror::done_by_outer(part, outer));
     for path in part.files.concerned(&[Concern::Private]) {
         if is_in_outer(others, part) && is_shared(others, part, path) {

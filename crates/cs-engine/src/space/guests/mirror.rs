@@ -183,7 +183,7 @@ pub(super) fn succeed_other_hosts(cx: &Context, spaces: &mut Spaces, id: SpaceId
 }
 
 /// Whether a version is in conflict with an edit of guests at or before `base`. The outer space has both in a row.
-fn is_against_guests(cx: &Context, part: &Space, head: &Head, base: &[OpId]) -> bool {
+pub(super) fn is_against_guests(cx: &Context, part: &Space, head: &Head, base: &[OpId]) -> bool {
     let Some(operation) = part.replica.stored_operation(cx, &head.id) else { return false };
     let stored = cx.store.document(&part.id, &operation.document);
     let unseen = &past_of(&stored, &part.replica.drafts.resolve(base)) - &past_of(&stored, &[head.id]);
@@ -392,7 +392,7 @@ pub(super) fn programs_notice(spaces: &Spaces, part: &Space) -> Option<Condition
 }
 
 /// Whether several contents of a file have the size and time of a version, since an edit has kept these.
-fn has_twin(cx: &Context, space: &Space, path: &RelPath, head: &Head) -> bool {
+pub(super) fn has_twin(cx: &Context, space: &Space, path: &RelPath, head: &Head) -> bool {
     let mut alike =
         lineage(cx, &space.replica, &space.tree, path).filter(|it| is_alike(&it.content, &head.content));
     let Some(first) = alike.next().filter(|it| it.content.size() > 0) else { return false };

@@ -24,6 +24,7 @@
 //! | `same_files` | tells one space what the other knows of a file that both have |
 //! | `renames` | does so for the renames that a folder could not repeat as such |
 //! | `mirror` | mends the differences between the two spaces that no file shows |
+//! | `outdated` | finds the versions that the outer space has replaced |
 //! | `overtaking` | leaves it to the outer space to write what another host has passed on |
 //! | `share` | the state of a part, and how a host that stands by follows its folder |
 //! | `bridge` | makes a part of the whole folder, for devices that cannot follow a successor |
@@ -39,6 +40,7 @@ pub(crate) mod hosting;
 mod mirror;
 pub(crate) mod namesakes;
 mod nested;
+mod outdated;
 pub(crate) mod overtaking;
 pub(crate) mod present;
 pub(crate) mod purges;

@@ -13,15 +13,14 @@ use cs_store::Operation;
 use cs_transport::wire::Lane;
 
 use crate::base::context::Context;
+use crate::files::FolderState;
 use crate::files::groups::{is_seal, root_stated_by, seals_path};
-use crate::files::tree::{Head, PathNode};
-use crate::files::versions::lineage;
-use crate::files::{FolderState, is_alike};
 use crate::replica::body::{KIND_FILE, deletes};
 use crate::replica::keys::document_id;
 use crate::replica::replication::summaries;
 use crate::replica::{Body, Replica};
 use crate::space::Space;
+use crate::space::guests::outdated;
 use crate::space::spaces::Spaces;
 
 /// After this time without an answer, the question may go to another manager.
@@ -45,7 +44,19 @@ pub(crate) fn is_default(cx: &Context, space: &Space, who: NodeId) -> bool {
     members.gives_history()
         && (is_directory(space) || members.gets_present(&cx.me))
         && lacks_keys()
-        && has_past()
+        && (may_have_unseen_past(cx, space, who) || has_past())
+}
+
+/// Whether a writer of a part may have operations that this device lacks.
+fn may_have_unseen_past(cx: &Context, part: &Space, who: NodeId) -> bool {
+    let members = &part.replica.members;
+    let is_level = |other: &NodeId| {
+        part.links.get(other).is_some_and(|link| link.is_in_sync(&summaries::for_link(part.summary(), link)))
+    };
+    let may_write = |other: &NodeId| *other != who && members.rights_of(cx, other).contains(Rights::WRITE);
+    // Until the first guest comes, only the creator has a folder.
+    (part.guest_share.has_guests || part.guest_share.is_adopted())
+        && !members.other_devices().filter(may_write).all(|other| is_level(&other))
 }
 
 /// Whether a space is a directory of another one on this device.
@@ -221,29 +232,16 @@ fn key_for(
     } else if !is_present(space, &id, &body) {
         return Some(NONE);
     }
-    match outer.and_then(|outer| replacement_outside(cx, (space, outer), &body, operation.clock)) {
+    let replacement = |outer| {
+        let Body::File(file) = &body else { return None };
+        let head = space.tree.node(&file.path)?.heads().iter().find(|it| it.id == id)?;
+        outdated::replacement(cx, (space, outer), &file.path, head)
+    };
+    match outer.and_then(replacement) {
         Some(node) if node.is_settled() => Some(NONE),
         Some(node) if node.is_gone() => None,
         _ => key(),
     }
-}
-
-/// Returns the path in the outer space, if that has had the content of a version, and has replaced it. A host that was
-/// away may bring such a version to the part long after that.
-fn replacement_outside<'a>(
-    cx: &Context,
-    (part, outer): (&Space, &'a Space),
-    body: &Body,
-    clock: u64,
-) -> Option<&'a PathNode> {
-    let Body::File(file) = body else { return None };
-    let there = part.guest_share.place()?.outside(&file.path)?;
-    let node = outer.tree.node(&there).filter(|_| matches!(file.content, Content::File { .. }))?;
-    let is_it = |it: &Head| is_alike(&it.content, &file.content);
-    // A guest may have restored it since.
-    let is_earlier = file.is_passed_on() || clock < node.winner()?.clock;
-    let is_replaced = is_earlier && !node.heads().iter().any(is_it);
-    (is_replaced && lineage(cx, &outer.replica, &outer.tree, &there).any(|it| is_it(&it))).then_some(node)
 }
 
 fn take_keys(cx: &mut Context, space: &mut Space, pairs: &[u8]) {

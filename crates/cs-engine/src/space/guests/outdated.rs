@@ -1,0 +1,55 @@
+//! Finds the versions of a part that its outer space has replaced. A host that was away may bring them long after that.
+
+use cs_folder::{Content, FileVersion, RelPath};
+
+use crate::base::context::Context;
+use crate::files::is_alike;
+use crate::files::tree::{Head, PathNode};
+use crate::files::versions::lineage;
+use crate::space::Space;
+use crate::space::guests::mirror::{has_twin, is_against_guests};
+
+/// Returns the path in the outer space, if that has had the content of a head of the part, and has replaced it.
+pub(super) fn replacement<'a>(
+    cx: &Context,
+    (part, outer): (&Space, &'a Space),
+    path: &RelPath,
+    head: &Head,
+) -> Option<&'a PathNode> {
+    let there = part.guest_share.place()?.outside(path)?;
+    let node = outer.tree.node(&there).filter(|_| matches!(head.content, Content::File { .. }))?;
+    let is_it = |it: &Head| is_alike(&it.content, &head.content);
+    if node.heads().iter().any(is_it) {
+        return None;
+    }
+    let is_passed_on = part.replica.stored_version(cx, &head.id)?.is_passed_on();
+    let is_earlier = if node.is_gone() {
+        // A guest may have restored it since.
+        is_passed_on || head.clock < node.winner()?.clock
+    } else {
+        // The outer space has both sides of a conflict with guests in a row.
+        let sides = Vec::from_iter(part.tree.node(path)?.heads().iter().map(|it| it.id));
+        is_passed_on && !is_against_guests(cx, part, head, &sides) && !has_twin(cx, part, path, head)
+    };
+    (is_earlier && lineage(cx, &outer.replica, &outer.tree, &there).any(|it| is_it(&it))).then_some(node)
+}
+
+/// Ends the conflicts in a part between successive versions of the outer space, which two hosts have passed on.
+pub(super) fn supersede(cx: &mut Context, part: &mut Space, outer: &Space) {
+    let choice = |path: &RelPath| {
+        let there = outer.tree.node(&part.guest_share.place()?.outside(path)?)?;
+        let winner = there.winner().filter(|it| there.is_settled() && it.content != Content::Deleted)?;
+        let heads = part.tree.node(path)?.heads();
+        let newest = heads.iter().find(|it| is_alike(&it.content, &winner.content))?;
+        let is_done =
+            |it: &Head| it.content == newest.content || replacement(cx, (part, outer), path, it).is_some();
+        let version = FileVersion::new(path.clone(), newest.content.clone()).into_choice().as_merge();
+        heads.iter().all(is_done).then(|| (version, Vec::from_iter(heads.iter().map(|it| it.id))))
+    };
+    let is_due = |path: &&RelPath| !part.guest_share.stands_by() && !part.files.groups.is_inner(path);
+    for (version, deps) in Vec::from_iter(part.tree.conflicts().iter().filter(is_due).filter_map(choice)) {
+        if part.repeat(cx, version, deps).is_ok() {
+            part.settle(cx);
+        }
+    }
+}
