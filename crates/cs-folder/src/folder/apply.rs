@@ -236,7 +236,7 @@ impl<F: Vfs> Folder<F> {
             self.note(&path, placed);
             results.push((path, placed));
         }
-        self.place_interim()?;
+        self.interim.place(&self.vfs, &mut self.index)?;
         let removals = self.index.removals();
         let may_be_empty = |(_, dir): &(&RelPath, &Emptying)| dir.held_files_at != Some(removals);
         let due: Vec<RelPath> =
@@ -537,7 +537,7 @@ impl<F: Vfs> Folder<F> {
             if self.handovers.is_leaving(path) {
                 self.remove_departed(path, unix_ms)?;
             }
-            self.plan_interim(path, &staged.tmp);
+            self.interim.plan(&self.vfs, path, &staged.tmp);
             return Ok(Placed::Refused(Why::RunsProgram));
         }
         if let Err(why) = self.make_parents(path)? {

@@ -35,6 +35,7 @@ use crate::folder::download::Downloads;
 use crate::folder::pacing::Pacing;
 use crate::folder::place::Staged;
 use crate::folder::programs::Programs;
+use crate::folder::programs::interim::Interim;
 use crate::folder::recent::Recent;
 use crate::folder::renames::Renames;
 use crate::folder::renames::handover::Handovers;
@@ -101,7 +102,7 @@ pub struct Folder<F: Vfs> {
     pub(crate) emptying: BTreeMap<RelPath, Emptying>,
     /// Paths that differ from the index, for the next scan.
     pub(crate) dirty: BTreeSet<RelPath>,
-    pub(crate) interim: programs::interim::Interim,
+    pub(crate) interim: Interim,
     /// The inode of each path that a scan has found to be no private one, until the index has it.
     pub(crate) judged: BTreeMap<RelPath, u64>,
     /// Paths with a change that was reported and not confirmed. It is not reported again.
@@ -192,7 +193,7 @@ impl<F: Vfs> Folder<F> {
             emptying,
             dirty,
             judged: BTreeMap::new(),
-            interim: Default::default(),
+            interim: Interim::default(),
             awaiting: BTreeSet::new(),
             withdrawn: Withdrawn::default(),
             overtaken: BTreeSet::new(),

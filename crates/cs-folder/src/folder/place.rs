@@ -4,6 +4,7 @@ use crate::disk::{Rename, Vfs, stubs};
 use crate::folder::Folder;
 use crate::folder::apply::{Emptying, Placed};
 use crate::folder::missing::Absence;
+use crate::folder::programs::interim::is_interim;
 use crate::folder::renames::stat_to_store;
 use crate::folder::scan::is_racy;
 use crate::folder::scan::placeholders::NOT_LOCAL;
@@ -114,7 +115,7 @@ impl<F: Vfs> Folder<F> {
             _ if stat.kind == Kind::Symlink && !self.vfs.traits().has_links => {
                 Ok(Found::Refused(Why::NoLinks))
             }
-            None if self.is_interim(path)? => Ok(Found::AsKnown(None)),
+            None if is_interim(&self.vfs, &mut self.index, path)? => Ok(Found::AsKnown(None)),
             None if self.is_taken(path)? => Ok(Found::Refused(Why::NameCollision)),
             None if is_dir && self.is_left_over(path)? => Ok(Found::AsKnown(Some(stat))),
             _ => Ok(Found::Edited),

@@ -11,7 +11,8 @@ use crate::disk::{Rename, Vfs, VfsFile};
 use crate::folder::Folder;
 use crate::folder::programs::CONFIG_MAX;
 use crate::folder::programs::config::harmless_git_settings;
-use crate::values::{FolderError, RelPath, TMP, VfsError, own};
+use crate::index::Index;
+use crate::values::{FolderError, IndexError, RelPath, TMP, VfsError, own};
 
 #[derive(Debug, Default)]
 pub(crate) struct Interim {
@@ -24,30 +25,22 @@ pub(crate) struct Interim {
 }
 
 impl Interim {
-    pub(crate) fn share(&mut self, path: &RelPath) {
-        self.shared.extend(self.met.take(path));
-    }
-}
-
-impl<F: Vfs> Folder<F> {
     /// Notes that the file `refused` may not take the place of `path`.
-    pub(crate) fn plan_interim(&mut self, path: &RelPath, refused: &RelPath) {
+    pub(crate) fn plan(&mut self, vfs: &impl Vfs, path: &RelPath, refused: &RelPath) {
         if path.name() == b"config"
-            && let Some(text) = read_whole(&self.vfs, refused, CONFIG_MAX)
+            && let Some(text) = read_whole(vfs, refused, CONFIG_MAX)
         {
-            self.interim.planned.insert(path.clone(), harmless_git_settings(&text, path.ancestors().count()));
+            self.planned.insert(path.clone(), harmless_git_settings(&text, path.ancestors().count()));
         }
     }
 
     /// Writes the planned files whose repositories have arrived. No file is replaced.
-    pub(crate) fn place_interim(&mut self) -> Result<(), FolderError> {
-        let vfs = &self.vfs;
+    pub(crate) fn place(&mut self, vfs: &impl Vfs, index: &mut Index) -> Result<(), IndexError> {
         let has_arrived = |config: &RelPath, _: &mut String| {
             RelPath::under(config.parent().as_ref(), b"HEAD").is_ok_and(|head| vfs.stat(&head).is_ok())
         };
-        for (path, text) in self.interim.planned.extract_if(.., has_arrived) {
-            let is_known = self.index.entry(&path)?.is_some_and(|entry| entry.is_present());
-            if !is_known && vfs.stat(&path) == Err(VfsError::NotFound) {
+        for (path, text) in self.planned.extract_if(.., has_arrived) {
+            if !is_synced(index, &path)? && vfs.stat(&path) == Err(VfsError::NotFound) {
                 // After a failure, the next start plans it again.
                 let _ = write(vfs, &path, text.as_bytes());
             }
@@ -55,33 +48,41 @@ impl<F: Vfs> Folder<F> {
         Ok(())
     }
 
-    /// Whether a path holds an interim file that is no version.
-    pub(crate) fn is_interim(&mut self, path: &RelPath) -> Result<bool, FolderError> {
-        Ok(path.name() == b"config"
-            && !self.index.entry(path)?.is_some_and(|entry| entry.is_present())
-            && read_whole(&self.vfs, path, CONFIG_MAX).is_some_and(|file| is_as_written(&file)))
-    }
-
     /// Returns whether a scan leaves a path out, since it holds an interim file.
-    pub(crate) fn skips_interim(&mut self, path: &RelPath) -> Result<bool, FolderError> {
-        let skips = !self.interim.shared.remove(path) && self.is_interim(path)?;
-        self.interim.met.extend(skips.then(|| path.clone()));
+    pub(crate) fn skips(
+        &mut self,
+        vfs: &impl Vfs,
+        index: &mut Index,
+        path: &RelPath,
+    ) -> Result<bool, IndexError> {
+        let skips = !self.shared.remove(path) && is_interim(vfs, index, path)?;
+        self.met.extend(skips.then(|| path.clone()));
         Ok(skips)
     }
 
     /// Returns the interim files that scans have left out, and that are still there.
-    pub(crate) fn interim_paths(&mut self) -> Result<BTreeSet<RelPath>, FolderError> {
-        for path in self.interim.met.clone() {
-            if !self.is_interim(&path)? {
-                self.interim.met.remove(&path);
+    pub(crate) fn paths(
+        &mut self,
+        vfs: &impl Vfs,
+        index: &mut Index,
+    ) -> Result<&BTreeSet<RelPath>, IndexError> {
+        for path in self.met.clone() {
+            if !is_interim(vfs, index, &path)? {
+                self.met.remove(&path);
             }
         }
-        Ok(self.interim.met.clone())
+        Ok(&self.met)
     }
 
+    pub(crate) fn share(&mut self, path: &RelPath) {
+        self.shared.extend(self.met.take(path));
+    }
+}
+
+impl<F: Vfs> Folder<F> {
     /// Moves an interim file to the old versions, since git may be changing it just now.
     pub(crate) fn retire_interim(&mut self, path: &RelPath) -> Result<Result<(), VfsError>, FolderError> {
-        if !self.is_interim(path)? {
+        if !is_interim(&self.vfs, &mut self.index, path)? {
             return Ok(Ok(()));
         }
         let unix_ms = self.old.room.unix_ms;
@@ -90,6 +91,17 @@ impl<F: Vfs> Folder<F> {
             other => other.map(Ok),
         }
     }
+}
+
+/// Whether a path holds an interim file that is no version.
+pub(crate) fn is_interim(vfs: &impl Vfs, index: &mut Index, path: &RelPath) -> Result<bool, IndexError> {
+    Ok(path.name() == b"config"
+        && !is_synced(index, path)?
+        && read_whole(vfs, path, CONFIG_MAX).is_some_and(|file| is_as_written(&file)))
+}
+
+fn is_synced(index: &mut Index, path: &RelPath) -> Result<bool, IndexError> {
+    Ok(index.entry(path)?.is_some_and(|entry| entry.is_present()))
 }
 
 fn first_line(settings: &[u8]) -> Vec<u8> {

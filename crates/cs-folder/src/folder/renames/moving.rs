@@ -11,6 +11,7 @@ use crate::disk::{Rename, Vfs};
 use crate::folder::Folder;
 use crate::folder::messages::Update;
 use crate::folder::place::Found;
+use crate::folder::programs::interim::is_interim;
 use crate::index::marker;
 use crate::index::record::Entry;
 use crate::values::{Content, FolderError, Kind, RESERVED, RelPath, Stat, Why, is_reserved};
@@ -132,7 +133,9 @@ impl<F: Vfs> Folder<F> {
             let is_dir = kind == Kind::Dir;
             let stays_private = match self.rules.ignores_at_any_depth(&old, is_dir) {
                 // Further up, a relative path in it may lead out of the folder.
-                false if self.is_interim(&old)? => new.ancestors().count() >= old.ancestors().count(),
+                false if is_interim(&self.vfs, &mut self.index, &old)? => {
+                    new.ancestors().count() >= old.ancestors().count()
+                }
                 true => self.rules.ignores_after_move(tops, &new, is_dir),
                 false => {
                     self.rules.listed(&self.vfs, &old, is_dir).is_some()

@@ -548,7 +548,7 @@ impl<F: Vfs> Folder<F> {
             scan.note(path, Why::OtherFileSystem);
             return Ok(());
         }
-        if self.skips_interim(&path)? || self.holds_back(scan, &path, &stat)? {
+        if self.interim.skips(&self.vfs, &mut self.index, &path)? || self.holds_back(scan, &path, &stat)? {
             return Ok(());
         }
         if self.stays_private(&path, &stat)? {

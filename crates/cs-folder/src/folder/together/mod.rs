@@ -220,7 +220,7 @@ impl Together {
         if !is_complete {
             self.groups.insert(root.clone(), group);
         }
-        folder.place_interim()?;
+        folder.interim.place(&folder.vfs, &mut folder.index)?;
         Ok(if is_in_use { Event::InUse { ticket } } else { Event::Placed { ticket, is_complete } })
     }
 
@@ -246,7 +246,7 @@ impl Together {
                     folder.remove_departed(path, unix_ms)?;
                 }
                 if let Some(new) = self.parked.get(path) {
-                    folder.plan_interim(path, &new.tmp);
+                    folder.interim.plan(&folder.vfs, path, &new.tmp);
                 }
                 tell(Event::trouble(path.clone(), Why::RunsProgram));
                 may_place = false;
