@@ -371,6 +371,52 @@ fn nor_one_that_only_the_absent_host_has_ever_passed_on() {
     assert!(!reads_version_before(&mut world, &part, joined_ms));
 }
 
+#[test]
+fn a_deleted_file_of_a_guest_does_not_come_back_with_a_host_that_had_passed_it_on_too() {
+    let (mut world, _) = world(27, &["same"]);
+    let other = add_host(&mut world);
+    world.ask(other, Request::Pause { space: Some("d".into()) }).unwrap().unwrap();
+    world.kill(0);
+    world.run_for(Duration::from_secs(60)).unwrap();
+    world.edit(1, "/g", &["x"], |vfs| assert!(vfs.put(&path("x"), b"by the guest")));
+    world.run_for(Duration::from_secs(20)).unwrap();
+    assert!(file(&world, other, "p/x").is_some());
+    world.kill(other);
+    world.start_after(0, Duration::ZERO);
+    world.run_for(Duration::from_secs(120)).unwrap();
+    assert!(file(&world, 0, "p/x").is_some());
+    Device(&mut world, 0).remove("p/x");
+    world.run_for(Duration::from_secs(20)).unwrap();
+    join(&mut world, LATER, None);
+    world.start_after(other, Duration::ZERO);
+    world.run_for(Duration::from_secs(1)).unwrap();
+    world.ask(other, Request::Resume { space: None }).unwrap().unwrap();
+    rest(&mut world);
+    assert_eq!([of_guest(&world, LATER, "x"), Device(&mut world, other).text("p/x")], [None, None]);
+}
+
+#[test]
+fn a_guest_gets_no_ignored_file_that_replaces_one_which_has_just_arrived() {
+    let (mut world, _) = world(28, &["same"]);
+    let other = add_host(&mut world);
+    put(&mut world, 0, ".cosyncignore", b"*.secret");
+    rest(&mut world);
+    put(&mut world, 0, "p/a.secret", b"private");
+    world.run_for(Duration::from_secs(20)).unwrap();
+    put(&mut world, other, "p/x", b"shared");
+    while file(&world, 0, "p/x").is_none() {
+        world.run_for(Duration::from_millis(1)).unwrap();
+    }
+    world.run_for(Duration::from_millis(1)).unwrap();
+    let names = ["p/a.secret", "p/x"];
+    world.edit(0, "/d", &names, |vfs| {
+        vfs.remove_all(&path(names[1]));
+        vfs.rename(&path(names[0]), &path(names[1]), Rename::NoReplace).unwrap();
+    });
+    world.run_for(Duration::from_secs(60)).unwrap();
+    assert_ne!(of_guest(&world, 1, "x").as_deref(), Some("private"));
+}
+
 /// Whether the later guest can read a version of `x` from before a time.
 fn reads_version_before(world: &mut World, part: &str, unix_ms: u64) -> bool {
     let log = Request::Log { space: Some(part.into()), path: None, limit: usize::MAX };

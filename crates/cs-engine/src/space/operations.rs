@@ -248,6 +248,7 @@ impl Space {
                     self.tree.note_departure(path);
                 }
                 self.merging.following.note_version(&self.tree, path);
+                self.guest_share.note_version(&self.tree, path);
             }
             Body::Json { path, change } => {
                 self.checkpoints.reread(operation.document);

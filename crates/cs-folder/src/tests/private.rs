@@ -34,6 +34,28 @@ fn the_journals_of_a_database_are_ignored_private_and_released_with_it() {
 }
 
 #[test]
+fn an_ignored_file_stays_private_if_it_takes_the_name_of_one_that_waits_to_be_read() {
+    let mut peer = with_files(&[(IGNORE_FILE, b"*.key")]);
+    assert_sends(&mut peer, &[], &["x.key"]);
+    peer.vfs.put(&path("large"), &vec![0; 17 << 20]);
+    peer.vfs.put(&path("small"), b"read first");
+    wait(&mut peer);
+    let (vfs, unix_ms, mut sent) = (peer.vfs.clone(), peer.now_ms, Vec::new());
+    let folder = peer.folder().unwrap();
+    let mut scan = folder.begin_scan(Scope::All).unwrap();
+    let mut step = |bytes| {
+        let budget = Budget { bytes, ..Budget::default() };
+        folder.scan_step(&mut scan, unix_ms, budget, &mut |change| sent.push(change.path)).unwrap()
+    };
+    step(1);
+    vfs.remove_all(&path("large"));
+    vfs.rename(&path("x.key"), &path("large"), Rename::NoReplace).unwrap();
+    while let Step::More(_) = step(1 << 20) {}
+    assert_eq!(sent, [path("small")]);
+    assert_eq!(private(&mut peer), ["large"]);
+}
+
+#[test]
 fn damage_at_any_byte_of_an_ignore_file_releases_nothing() {
     const RULES: &[u8] = b"*.env\n*.key\n";
     for file in [IGNORE_FILE, LOCAL_IGNORE_FILE, "d/.cosyncignore"] {

@@ -139,10 +139,16 @@ fn is_unseen_outside(
 ) -> bool {
     let Some(place) = part.guest_share.place() else { return false };
     let Some((outer, there)) = spaces.get(&place.outer).zip(place.outside(path)) else { return false };
-    let Some(old @ Content::File { .. }) = part.file_view().content_on_disk(cx, path) else { return false };
-    let is_listed = !is_alike(&old, content)
-        && outer.file_view().content_on_disk(cx, &there).is_some_and(|it| is_alike(&it, content));
-    !old.same_bytes(content) && !is_listed && !part.guest_share.filter.surveyed.contains(path)
+    let outside = outer.file_view().content_on_disk(cx, &there);
+    let is_listed = outside.as_ref().is_some_and(|it| is_alike(it, content));
+    let is_unseen = match part.file_view().content_on_disk(cx, path) {
+        Some(old @ Content::File { .. }) => {
+            !old.same_bytes(content) && (!is_listed || is_alike(&old, content))
+        }
+        // It may have replaced a file that the outer folder has just placed.
+        _ => !is_listed && outside.is_some_and(|it| it != Content::Deleted),
+    };
+    is_unseen && !part.guest_share.filter.surveyed.contains(path)
 }
 
 /// Has the outer folder look at a changed file. Returns the ticket of its answer.
@@ -219,6 +225,7 @@ pub(super) fn pass_on(cx: &mut Context, part: &mut Space, others: &mut Spaces) {
     mirror::take_back_overruled(cx, part, outer);
     mirror::supersede_outdated(cx, part, outer);
     outdated::supersede(cx, part, outer);
+    outdated::delete_twins(cx, part, outer);
     part.files.paths.left_to_outer = part.guest_share.stands_by().then(|| mirror::done_by_outer(part, outer));
     for path in part.files.concerned(&[Concern::Private]) {
         if is_in_outer(others, part) && is_shared(others, part, path) {

@@ -24,7 +24,7 @@
 //! | `same_files` | tells one space what the other knows of a file that both have |
 //! | `renames` | does so for the renames that a folder could not repeat as such |
 //! | `mirror` | mends the differences between the two spaces that no file shows |
-//! | `outdated` | finds the versions that the outer space has replaced |
+//! | `outdated` | finds the versions that were replaced while their host was away |
 //! | `overtaking` | leaves it to the outer space to write what another host has passed on |
 //! | `share` | the state of a part, and how a host that stands by follows its folder |
 //! | `bridge` | makes a part of the whole folder, for devices that cannot follow a successor |

@@ -1,11 +1,13 @@
-//! Finds the versions of a part that its outer space has replaced. A host that was away may bring them long after that.
+//! Finds the versions that a host has passed on, and that were replaced while it was away.
+
+use std::collections::BTreeSet;
 
 use cs_folder::{Content, FileVersion, RelPath};
 
 use crate::base::context::Context;
 use crate::files::is_alike;
 use crate::files::tree::{Head, PathNode};
-use crate::files::versions::lineage;
+use crate::files::versions::{file_versions, lineage};
 use crate::space::Space;
 use crate::space::guests::mirror::{has_twin, is_against_guests};
 
@@ -50,6 +52,37 @@ pub(super) fn supersede(cx: &mut Context, part: &mut Space, outer: &Space) {
     for (version, deps) in Vec::from_iter(part.tree.conflicts().iter().filter(is_due).filter_map(choice)) {
         if part.repeat(cx, version, deps).is_ok() {
             part.settle(cx);
+        }
+    }
+}
+
+/// Deletes the files of the outer space that two hosts have passed on, if a deletion has known only one of these
+/// versions. The other one would count as an edit, and bring the file back.
+pub(super) fn delete_twins(cx: &mut Context, part: &Space, outer: &mut Space) {
+    let Some(place) = part.guest_share.place() else { return };
+    let is_host = |head: &Head| head.author == cx.me || part.guest_share.hosts.contains(&head.author);
+    let paths = Vec::from_iter(outer.guest_share.revived.extract_if(.., |path| place.inside(path).is_some()));
+    let deletion = |path: RelPath| {
+        let (view, heads) = (outer.file_view(), outer.tree.node(&path)?.heads());
+        let (deletions, files): (Vec<_>, Vec<_>) =
+            heads.iter().partition(|it| it.content == Content::Deleted);
+        let deleted = BTreeSet::from_iter(deletions.iter().flat_map(|it| view.past_of(cx, it.id)));
+        let versions = file_versions(cx, &outer.replica, &outer.tree, &path);
+        let has_deleted_twin = |head: &&Head| {
+            let unknown = &deleted - &view.past_of(cx, head.id);
+            let is_twin = |it: &Head| it.author != head.author && is_host(it) && it.content == head.content;
+            head.content.size() > 0
+                && is_host(head)
+                && versions.iter().any(|it| unknown.contains(&it.id) && is_twin(it))
+        };
+        let is_due =
+            !files.is_empty() && files.iter().all(has_deleted_twin) && !outer.files.groups.is_inner(&path);
+        is_due
+            .then(|| (FileVersion::new(path, Content::Deleted), Vec::from_iter(heads.iter().map(|it| it.id))))
+    };
+    for (version, deps) in Vec::from_iter(paths.into_iter().filter_map(deletion)) {
+        if outer.repeat(cx, version, deps).is_ok() {
+            outer.settle(cx);
         }
     }
 }

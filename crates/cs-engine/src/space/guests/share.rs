@@ -9,7 +9,7 @@ use cs_identity::{NodeId, OpId, SpaceId};
 use crate::base::context::Context;
 use crate::files::gate::Instruction;
 use crate::files::renames::NewName;
-use crate::files::tree::Tree;
+use crate::files::tree::{PathNode, Tree};
 use crate::files::{Files, TROUBLE_RETRY, View};
 use crate::replica::Replica;
 use crate::space::guests::apart::Apart;
@@ -90,6 +90,8 @@ pub(crate) struct GuestShare {
     pub(super) is_in_doubt: bool,
     /// The parts of this space that have other hosts. Their versions can bring a file here before its own does.
     pub(super) hosted: BTreeMap<SpaceId, Place>,
+    /// The paths in those at which a file has just met a concurrent deletion.
+    pub(super) revived: BTreeSet<RelPath>,
     /// The manager that was asked for keys and has not answered, and when.
     pub(super) asked: Option<(NodeId, Duration)>,
     /// The questions for keys that guests have just asked.
@@ -219,6 +221,17 @@ impl GuestShare {
     /// Whether the folder lacks a file whose deletion another host has yet to pass on.
     pub(super) fn awaits_deletion(&self) -> bool {
         self.stands_by && self.unmatched.values().any(|content| *content == Content::Deleted)
+    }
+
+    /// Notes that a path of the outer space has got a version.
+    pub(crate) fn note_version(&mut self, tree: &Tree, path: &RelPath) {
+        let is_revived =
+            |node: &PathNode| !node.is_gone() && node.heads().iter().any(|it| it.content == Content::Deleted);
+        if self.hosted.values().any(|place| place.inside(path).is_some())
+            && tree.node(path).is_some_and(is_revived)
+        {
+            self.revived.insert(path.clone());
+        }
     }
 
     /// Notes that other versions may count or be in the folder now, without a new operation.

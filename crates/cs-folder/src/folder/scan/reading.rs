@@ -54,7 +54,7 @@ impl<F: Vfs> Folder<F> {
         } else if stat.size > LARGE {
             scan.large.entry((stat.size, path)).or_default();
         } else {
-            scan.reading = self.begin_reading(scan, path);
+            scan.reading = self.begin_reading(scan, path)?;
         }
         Ok(())
     }
@@ -79,7 +79,9 @@ impl<F: Vfs> Folder<F> {
         };
         if !now.is_ok_and(is_due) {
             scan.work.push(Work::Probe(path));
-        } else if let Some(reading) = begun.or_else(|| self.begin_reading(scan, path.clone())) {
+        } else if let Some(reading) =
+            begun.map_or_else(|| self.begin_reading(scan, path.clone()), |it| Ok(Some(it)))?
+        {
             self.read_on(scan, reading, bytes_end, sink)?;
             scan.large.extend(scan.reading.take().map(|reading| ((size, path), Some(reading))));
         }
@@ -89,23 +91,27 @@ impl<F: Vfs> Folder<F> {
         Ok(true)
     }
 
-    fn begin_reading(&mut self, scan: &mut Scan<F>, path: RelPath) -> Option<Reading<F::File>> {
+    fn begin_reading(
+        &mut self,
+        scan: &mut Scan<F>,
+        path: RelPath,
+    ) -> Result<Option<Reading<F::File>>, FolderError> {
         match self.vfs.open(&path).and_then(|file| Ok((file.stat()?, file))) {
             Ok((before, file)) if is_in_transaction(&self.vfs, &path, &file, &before) => {
                 self.read_later(scan, path, scan.unix_ms, Why::InTransaction);
             }
             Ok((before, file)) => {
-                return Some(Reading {
-                    path,
-                    file,
-                    before,
-                    chunker: Chunker::new(before.size),
-                    began: scan.unix_ms,
-                });
+                // Another file may have taken the name since the scan has judged it.
+                let is_other = self.judged.get(&path).is_some_and(|it| ![0, before.inode].contains(it));
+                if !is_other || !self.stays_private(&path, &before)? {
+                    let (chunker, began) = (Chunker::new(before.size), scan.unix_ms);
+                    return Ok(Some(Reading { path, file, before, chunker, began }));
+                }
+                self.stale.find(&self.vfs, &mut self.index, &self.withdrawn, &path)?;
             }
             Err(error) => note_unreadable(scan, path, error),
         }
-        None
+        Ok(None)
     }
 
     pub(super) fn read_on(
