@@ -192,14 +192,17 @@ fn nor_of_one_that_waits_for_another_host() {
 }
 
 fn add_host(world: &mut World) -> usize {
-    let host = world.add_machine();
+    add_member(world, Access::Manage)
+}
+
+fn add_member(world: &mut World, access: Access) -> usize {
+    let member = world.add_machine();
     world.run_for(Duration::from_secs(3)).unwrap();
-    let invite =
-        Request::Invite { space: Some("d".into()), access: Access::Manage, expires_s: 60, history: None };
+    let invite = Request::Invite { space: Some("d".into()), access, expires_s: 60, history: None };
     let Ok(Reply::Invited(invited)) = world.ask(0, invite).unwrap() else { panic!("no invitation") };
-    world.ask(host, scene::join(invited.invitation)).unwrap().unwrap();
+    world.ask(member, scene::join(invited.invitation)).unwrap().unwrap();
     rest(world);
-    host
+    member
 }
 
 #[test]
@@ -373,26 +376,25 @@ fn nor_one_that_only_the_absent_host_has_ever_passed_on() {
 
 #[test]
 fn a_deleted_file_of_a_guest_does_not_come_back_with_a_host_that_had_passed_it_on_too() {
-    let (mut world, _) = world(27, &["same"]);
-    let other = add_host(&mut world);
-    world.ask(other, Request::Pause { space: Some("d".into()) }).unwrap().unwrap();
-    world.kill(0);
+    let (mut world, part) = world(27, &["same"]);
+    let (other, member) = (add_host(&mut world), add_member(&mut world, Access::Write));
+    [0, member].into_iter().for_each(|node| world.kill(node));
     world.run_for(Duration::from_secs(60)).unwrap();
     world.edit(1, "/g", &["x"], |vfs| assert!(vfs.put(&path("x"), b"by the guest")));
     world.run_for(Duration::from_secs(20)).unwrap();
     assert!(file(&world, other, "p/x").is_some());
     world.kill(other);
-    world.start_after(0, Duration::ZERO);
+    [0, member].into_iter().for_each(|node| world.start_after(node, Duration::ZERO));
     world.run_for(Duration::from_secs(120)).unwrap();
     assert!(file(&world, 0, "p/x").is_some());
     Device(&mut world, 0).remove("p/x");
     world.run_for(Duration::from_secs(20)).unwrap();
     join(&mut world, LATER, None);
     world.start_after(other, Duration::ZERO);
-    world.run_for(Duration::from_secs(1)).unwrap();
-    world.ask(other, Request::Resume { space: None }).unwrap().unwrap();
+    let returned_ms = world.unix_ms(0);
     rest(&mut world);
     assert_eq!([of_guest(&world, LATER, "x"), Device(&mut world, other).text("p/x")], [None, None]);
+    assert!(!reads_version_before(&mut world, &part, returned_ms + 60_000));
 }
 
 #[test]
@@ -428,12 +430,7 @@ fn reads_version_before(world: &mut World, part: &str, unix_ms: u64) -> bool {
 fn no_guest_joins_while_its_host_holds_back_a_large_deletion() {
     let (mut world, part) = world(20, &["same"]);
     (0..200).for_each(|number| put(&mut world, 0, &format!("p/old/{number}"), &[number]));
-    let member = world.add_machine();
-    world.run_for(Duration::from_secs(3)).unwrap();
-    let invite =
-        Request::Invite { space: Some("d".into()), access: Access::Write, expires_s: 60, history: None };
-    let Ok(Reply::Invited(invited)) = world.ask(0, invite).unwrap() else { panic!("no invitation") };
-    world.ask(member, scene::join(invited.invitation)).unwrap().unwrap();
+    let member = add_member(&mut world, Access::Write);
     world.run_for(Duration::from_secs(3_600)).unwrap();
     Device(&mut world, member).remove("p/old");
     world.run_for(Duration::from_secs(30)).unwrap();

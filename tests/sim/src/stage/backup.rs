@@ -99,7 +99,12 @@ impl Stage {
     }
 
     pub(super) fn release(&mut self, node: usize, space: usize) -> bool {
-        let released = self.let_pass(node, space, None, WithheldAction::Release).private;
+        let listed = self.let_pass(node, space, None, WithheldAction::List).private;
+        let mut released = self.let_pass(node, space, None, WithheldAction::Release).private;
+        if self.world.machines[node].disk_is_full {
+            // The node acts on the request, and says only that this is not saved yet.
+            released.extend(listed);
+        }
         released
             .iter()
             .filter_map(|path| path.rsplit('/').next())
