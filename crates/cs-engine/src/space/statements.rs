@@ -20,7 +20,7 @@ use crate::replica::replication::live::News;
 use crate::replica::signer::spare_keys::{self, naming};
 use crate::replica::statements::Effect;
 use crate::space::operations::note_all_again;
-use crate::space::{Space, guests};
+use crate::space::{Space, guests, succession};
 
 impl Space {
     /// Checks and takes control statements. Returns whether any was new, and the first fault. A bad
@@ -119,6 +119,7 @@ impl Space {
             self.replica.members.review_spare_keys();
             self.signer.endorse_soon(cx, &self.replica);
         }
+        succession::take_back_dropped(self, cx, new);
         let is_shortened = self.pruning.review(cx, &mut self.replica);
         if is_shortened {
             note_all_again(self, cx);

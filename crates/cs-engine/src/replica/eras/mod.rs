@@ -172,6 +172,18 @@ impl Eras {
         self.set_dropped(cx, graph.space(), dropped);
     }
 
+    /// Finds the dropped operations again if one of them names a `new` statement of the graph. Returns whether it did.
+    pub(crate) fn review_dropped(&mut self, cx: &mut Context, graph: &ControlGraph, new: &[OpId]) -> bool {
+        let is_due = {
+            let mut dropped = self.dropped.iter().filter_map(|(id, _)| cx.store.operation(id));
+            dropped.any(|it| it.control_heads.iter().any(|head| new.contains(head)))
+        };
+        if is_due {
+            self.set_dropped(cx, graph.space(), Dropped::find(cx, graph));
+        }
+        is_due
+    }
+
     fn set_dropped(&mut self, cx: &mut Context, space: SpaceId, dropped: Dropped) {
         self.dropped = dropped.clone();
         cx.store.drop_operations(space, Box::new(move |id| dropped.contains(id)));

@@ -9,8 +9,8 @@ mod redo;
 use std::collections::BTreeSet;
 
 use cs_folder::RelPath;
-use cs_identity::NodeId;
 use cs_identity::control::{Action, ControlGraph};
+use cs_identity::{NodeId, OpId};
 
 use crate::base::context::Context;
 use crate::base::fault::Fault;
@@ -66,6 +66,15 @@ pub(crate) fn enter(space: &mut Space, cx: &mut Context, graph: ControlGraph) ->
     }
     space.settle(cx);
     Ok(())
+}
+
+/// Lets operations count again whose statements had only lost their place, since damage had taken an earlier one.
+pub(super) fn take_back_dropped(space: &mut Space, cx: &mut Context, new: &[OpId]) {
+    let replica = &mut space.replica;
+    if replica.eras.review_dropped(cx, &replica.members.graph, new) {
+        replica.clear_index();
+        review(space, cx);
+    }
 }
 
 /// Repeats the deletions of this device in an era that damage has taken. The folder has its other edits, and reports
