@@ -558,11 +558,17 @@ impl<F: Vfs> Folder<F> {
         if let Err(error) = self.retire_interim(path)? {
             return Ok(Placed::Refused(why(error)));
         }
+        let written = self.vfs.stat(&staged.tmp);
         if let Err(placed) = self.rename_into_place(&staged.tmp, path, entry.as_ref(), unix_ms)? {
             return Ok(placed);
         }
         let kind = if matches!(staged.content, Content::File { .. }) { Kind::File } else { Kind::Symlink };
-        let Some(stat) = self.vfs.stat(path).ok().filter(|stat| stat.kind == kind) else {
+        // A user may have replaced it already.
+        let is_it = |stat: &Stat| {
+            let is_written = |was| self.vfs.is_moved_file(path, &was, stat);
+            stat.kind == kind && (kind == Kind::Symlink || written.is_ok_and(is_written))
+        };
+        let Some(stat) = self.vfs.stat(path).ok().filter(is_it) else {
             return Ok(Placed::Edited);
         };
         let place = Place::Path(path.clone());
