@@ -49,7 +49,7 @@ impl Welcome {
 }
 
 /// Takes the next step for a device that has waited `since` a time. Returns whether the space can admit it now.
-/// The wait begins anew after a pause or a held deletion.
+/// While this host is paused or holds back a deletion, `since` is set to now.
 pub(crate) fn prepare(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, since: &mut Duration) -> bool {
     // A restored device admits nobody.
     let is_host = |it: &&Space| present::is_directory(it) && it.signer.check_not_restored().is_ok();
