@@ -84,18 +84,8 @@ impl World {
         };
         let is_chosen = |path: &String| self.ledger.decided.contains(path) || path.contains(" (version ");
         let is_ignored = |path: &str| self.ledger.has_ignore_files && may_be_ignored(path);
-        // A revocation has undone its rename, and its user has overwritten it under the new name.
-        let is_back = |path: &String| {
-            let mut lists =
-                space.problems.iter().filter_map(|it| it.why.split_once("that did not have them: "));
-            lists.any(|(_, names)| names.split(", ").any(|name| name == named(path)))
-        };
         let missing = entries.iter().filter(|it| {
-            it.pending
-                && (gone.contains(&it.author)
-                    || is_chosen(&it.path)
-                    || is_ignored(&it.path)
-                    || is_back(&it.path))
+            it.pending && (gone.contains(&it.author) || is_chosen(&it.path) || is_ignored(&it.path))
         });
         let paths: Vec<String> = missing.map(|entry| named(&entry.path)).collect();
         if let Some(stamps) = &mut self.ledger.stamps {
