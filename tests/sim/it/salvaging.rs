@@ -37,6 +37,32 @@ fn no_file_goes_back_if_the_damage_hits_the_admission_of_a_device() {
 }
 
 #[test]
+fn a_file_stays_deleted_if_the_log_has_lost_that() {
+    for (eighth, author) in (1..8).flat_map(|eighth| [(eighth, 0), (eighth, 1)]) {
+        let (mut world, _) = world_of(1, &[Access::Write]);
+        put(&mut world, author, "deleted", b"one");
+        world.run_for(REST).unwrap();
+        world.kill(1);
+        world.run_for(REST).unwrap();
+        let disk = world.disk(0);
+        let end = || disk.content(LOG).unwrap().iter().rposition(|byte| *byte != 0).unwrap() as u64;
+        let before = end();
+        world.edit(0, "/d", &["deleted"], |vfs| vfs.remove_all(&path("deleted")));
+        world.run_for(REST).unwrap();
+        let damaged = before + (end() - before) * eighth / 8;
+        put(&mut world, 0, "later", b"follows the damage in the log");
+        world.run_for(REST).unwrap();
+
+        world.restart_with_salvage(0);
+        assert!(disk.flip_bit(LOG, 8 * damaged));
+        world.start_after(1, REST);
+        world.run_for(4 * REST).unwrap();
+        assert_eq!([0, 1].map(|node| file(&world, node, "deleted")), [None, None], "{eighth} {author}");
+        assert!(file(&world, 1, "later").is_some());
+    }
+}
+
+#[test]
 fn a_document_syncs_again_after_all_logs_have_lost_one_of_its_changes() {
     for (eighth, others) in (1..8).flat_map(|eighth| [(eighth, 0), (eighth, 1)]) {
         let (mut world, space) = world_of(1, &[Access::Write][..others]);

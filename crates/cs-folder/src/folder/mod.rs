@@ -45,7 +45,7 @@ use crate::folder::stale::Stale;
 use crate::folder::unshared::Unshared;
 use crate::folder::withdrawn::Withdrawn;
 use crate::ignore::{IgnoreRules, take_over_stignore};
-use crate::index::record::Entry;
+use crate::index::record::{Entry, digest};
 use crate::index::{Index, Materialised, SourceId, former, marker};
 use crate::kept::dormancy::Note;
 use crate::kept::packs;
@@ -260,6 +260,9 @@ impl<F: Vfs> Folder<F> {
         }
         // The version that could not be applied may have lost against this change.
         self.refusals.remove(path);
+        if entry.pending && !entry.is_present() && !versions.is_empty() && entry.versions != versions {
+            entry.ended = Some(digest(&entry.versions));
+        }
         entry.versions = versions.to_vec();
         if same {
             entry.content = content.clone();
@@ -285,6 +288,18 @@ impl<F: Vfs> Folder<F> {
         }
         self.unsynced = true;
         Ok(self.index.put_entry(path, &Entry { pending: true, ..entry })?)
+    }
+
+    /// Lets the next scan report a deletion again, if these are the very versions that a user has deleted here. The core
+    /// has lost that deletion then. Returns whether they are.
+    pub(crate) fn delete_again(&mut self, path: &RelPath, versions: &[Version]) -> Result<bool, FolderError> {
+        let is_lost = self.index.entry(path)?.is_some_and(|it| it.ended == Some(digest(versions)));
+        if is_lost {
+            self.dirty.insert(path.clone());
+            self.unsynced = true;
+            self.index.put_entry(path, &Entry { pending: true, ..Entry::tombstone(versions.to_vec()) })?;
+        }
+        Ok(is_lost)
     }
 
     /// Refuses a local change. It stays on disk, and later scans report it again.

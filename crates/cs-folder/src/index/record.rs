@@ -26,6 +26,14 @@ pub(crate) struct Entry {
     pub(crate) source: Option<u64>,
     /// Whether a user changed its read permissions, and that is not confirmed yet.
     pub(crate) is_chosen: bool,
+    /// If a user of this folder has deleted the path: the [`digest`] of the versions that it had.
+    pub(crate) ended: Option<u64>,
+}
+
+/// Returns a number that stands for some versions, in any order.
+pub(crate) fn digest(versions: &[Version]) -> u64 {
+    let short = |version: &Version| u64::from_le_bytes(version.as_bytes().as_chunks().0[0]);
+    versions.iter().map(short).fold(0, u64::wrapping_add) >> 1
 }
 
 impl Entry {
@@ -39,6 +47,7 @@ impl Entry {
             racy: false,
             source: None,
             is_chosen: false,
+            ended: None,
         }
     }
 
@@ -84,7 +93,9 @@ impl Entry {
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(256);
         out.push(u8::from(self.pending) | u8::from(self.racy) << 1 | u8::from(self.is_chosen) << 2);
-        put_varint(&mut out, self.source.map_or(0, |source| source + 1));
+        // A deleted path is no source, so both numbers have one place.
+        let number = if self.is_present() { self.source } else { self.ended };
+        put_varint(&mut out, number.map_or(0, |number| number + 1));
         put_stat(&mut out, self.stat);
         put_versions(&mut out, &self.versions);
         self.content.encode(&mut out);
@@ -94,7 +105,7 @@ impl Entry {
     pub(crate) fn from_bytes(mut bytes: &[u8]) -> Result<Self, DecodeError> {
         let input = &mut bytes;
         let flags = take_u8(input)?;
-        let source = take_varint(input)?.checked_sub(1);
+        let number = take_varint(input)?.checked_sub(1);
         let stat = take_stat(input)?;
         let versions = take_versions(input)?;
         let content = Content::decode(input)?;
@@ -102,7 +113,8 @@ impl Entry {
             return Err(DecodeError::Tag);
         }
         let (pending, racy, is_chosen) = (flags & 1 != 0, flags & 2 != 0, flags & 4 != 0);
-        Ok(Self { stat, content, versions, pending, racy, source, is_chosen })
+        let (source, ended) = if content == Content::Deleted { (None, number) } else { (number, None) };
+        Ok(Self { stat, content, versions, pending, racy, source, is_chosen, ended })
     }
 }
 

@@ -20,6 +20,10 @@ impl<F: Vfs> Worker<F> {
             return self.folder.remove_purged(&(update, entry), unix_ms, tell).map(drop);
         }
         self.together.release(&mut self.folder, &update.path);
+        if update.replaces.is_empty() && self.folder.delete_again(&update.path, &update.versions)? {
+            self.edited(update.path, tell);
+            return Ok(());
+        }
         self.folder.expect_access_of(&update);
         let Update { path, content, versions, replaces, renamed_to, is_untrusted, .. } = update;
         self.folder.programs.expect(&path, is_untrusted);

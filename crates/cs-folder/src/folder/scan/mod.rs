@@ -648,7 +648,16 @@ impl<F: Vfs> Folder<F> {
                 None => None,
             };
             left = old;
-            entry = Entry { stat: Some(stat), content, versions, pending: true, racy, source, is_chosen };
+            entry = Entry {
+                stat: Some(stat),
+                content,
+                versions,
+                pending: true,
+                racy,
+                source,
+                is_chosen,
+                ended: None,
+            };
         }
         self.index.put_entry(path, &entry)?;
         self.judged.remove(path);
