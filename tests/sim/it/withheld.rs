@@ -338,3 +338,26 @@ fn interim_settings_go_along_with_their_repository_and_leave_with_it() {
         assert!(["r", "s"].iter().all(|top| world.directory(0, "/d").unwrap().stat(&path(top)).is_err()));
     }
 }
+
+#[test]
+fn a_repository_that_is_moved_out_and_back_keeps_what_waited_in_it() {
+    for mut world in [with_interim_settings(15), with_waiting_settings(16)] {
+        put(&mut world, 1, "r/.git/hooks/post-commit", b"theirs");
+        let waiting = decide(&mut world, WithheldAction::List);
+        let (theirs, own) = (hook_and_settings(&world, 1, "r"), hook_and_settings(&world, 0, "r"));
+        for names in [["r", ".cosync/outside"], [".cosync/outside", "r"]] {
+            rename(&mut world, 0, names);
+            world.run_for(Duration::from_secs(30)).unwrap();
+            assert_eq!(file(&world, 1, "r/.git/HEAD").is_some(), names[1] == "r");
+        }
+        assert_eq!(decide(&mut world, WithheldAction::List), waiting);
+        assert_eq!(hook_and_settings(&world, 0, "r"), own);
+        world
+            .call(1, Call::Withheld(build!(WithheldQuery { action: WithheldAction::Allow })))
+            .unwrap()
+            .unwrap();
+        world.run_for(Duration::from_secs(10)).unwrap();
+        assert_eq!(hook_and_settings(&world, 1, "r"), theirs);
+        assert_eq!(file(&world, 1, "r/.git/hooks/post-commit").unwrap(), b"theirs");
+    }
+}

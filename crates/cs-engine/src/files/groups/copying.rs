@@ -203,7 +203,7 @@ impl Members<'_> {
         self.root.parent().filter(|_| self.root.name() == DOT_GIT).unwrap_or_else(|| self.root.clone())
     }
 
-    fn copied(&self, path: RelPath, of: Option<&Head>) -> FileVersion {
+    pub(super) fn copied(&self, path: RelPath, of: Option<&Head>) -> FileVersion {
         let Some(head) = of else { return FileVersion::new(path, Content::Deleted) };
         FileVersion::new(path, head.content.clone()).with_access(self.view.tree.access(&head.id))
     }

@@ -275,8 +275,8 @@ impl Review<'_, '_> {
             held.versions.join(&self.members.versions_here(cx, &state));
             let corrections = self.members.corrections(cx, self.planner.files, &held);
             is_major |= !corrections.is_empty();
-            let leftovers = self.members.settings_of_deleted(cx);
-            self.effects.actions.extend(corrections.into_iter().chain(leftovers).map(Action::Write));
+            let waiting = [self.members.settings_of_deleted(cx), self.members.settings_of_returned(cx)];
+            self.effects.actions.extend(corrections.into_iter().chain(waiting.concat()).map(Action::Write));
             if is_major {
                 state = held;
             }
