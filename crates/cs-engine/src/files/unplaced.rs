@@ -11,7 +11,7 @@ use cs_identity::SpaceId;
 
 use crate::base::context::Context;
 use crate::files::groups::Action;
-use crate::files::tree::Tree;
+use crate::files::tree::{Head, Tree};
 use crate::files::{Files, View};
 
 /// The key prefix in the store. The ID of the space and a hash of the path follow.
@@ -58,6 +58,18 @@ impl Unplaced {
     /// Notes such a version of a device that cannot take it back. This lasts until the next start.
     pub(crate) fn adopt(&mut self, path: &RelPath, content: &Content) {
         self.contents.insert(path.clone(), content.fingerprint());
+    }
+
+    /// Notes the own versions that count again since a rename has ceased to. Their user may have overwritten them under
+    /// the new name.
+    pub(crate) fn adopt_returned(&mut self, cx: &Context, view: View<'_>, before: &Tree) {
+        let is_undone = |it: &Head| view.tree.is_void(&it.id) && view.is_departure(cx, &it.id);
+        for (path, node) in view.tree.unsettled() {
+            let Some(own) = node.winner().filter(|it| it.author == cx.me) else { continue };
+            if before.node(&path).is_some_and(|old| old.heads().iter().any(is_undone)) {
+                self.adopt(&path, &own.content);
+            }
+        }
     }
 
     /// Notes that the folder has changed at a path. A version that has only lost a conflict may still win.

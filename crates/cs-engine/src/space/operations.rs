@@ -11,8 +11,8 @@ use crate::base::changes::event_of;
 use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::documents::Documents;
-use crate::files::orphans;
 use crate::files::tree::Head;
+use crate::files::{View, orphans};
 use crate::history::entries;
 use crate::replica::Body;
 use crate::replica::operations::Taken;
@@ -295,6 +295,7 @@ impl Space {
             self.show_draft(draft);
         }
         self.projection.render_void(cx, &self.replica, &self.tree);
+        self.files.unplaced.adopt_returned(cx, View::new(&self.tree, &self.replica), &before);
         for (path, old) in before.iter().filter(|(_, old)| !old.on_disk.is_empty()) {
             self.tree.copy_disk(&path, old);
             if !self.files.paths.has_download(&path) {
