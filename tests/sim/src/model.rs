@@ -71,6 +71,8 @@ pub(crate) struct Model {
     pub(crate) vacated: BTreeSet<(usize, String)>,
     /// Those of them that lived on, since that device has no history. Other members' files bring them back.
     pub(crate) lived_on: BTreeSet<(usize, String)>,
+    /// Those that a restored disk has under their old names, until cosync has renamed them again.
+    pub(crate) unvacated: BTreeSet<(usize, String)>,
     /// Whether a user has deleted that directory, or given one of its names to another.
     pub(crate) may_have_lost_guest_dir: bool,
     /// The machines on which a user has changed a directory that may have been ignored.
@@ -114,6 +116,10 @@ impl Model {
         for (mark, _) in self.listings[&folder].iter().filter(|_| folder.1 != GUEST_SPACE) {
             self.past_of_guests.values_mut().chain([&mut self.past]).for_each(|past| _ = past.remove(mark));
         }
+        let has_left = |(node, dir): &(usize, String)| {
+            folder == (*node, 0) && RelPath::new(&**dir).is_ok_and(|dir| vfs.stat(&dir).is_err())
+        };
+        self.vacated.extend(self.unvacated.extract_if(.., has_left));
         for dir in self.listings[&folder].iter().filter_map(|(_, path)| guest_dir_of(path)) {
             let key = (folder.0, dir.to_owned());
             if folder.1 == 0 && self.lived_on.remove(&key) {

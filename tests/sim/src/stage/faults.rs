@@ -115,11 +115,11 @@ impl Stage {
         // The index knows no inode of a copied folder, and so no rename.
         let is_copy = self.model.unscanned_copies.iter().any(|(copied, _)| *copied == node);
         self.model.may_have_lost_guest_dir |= is_copy && !self.model.vacated.is_empty();
-        // If the only member gets a disk from before a rename, the directory of guests has its old name again.
-        let is_alone = self.roles.keys().all(|(member, space)| *member == node || *space != 0);
-        let vfs = self.world.directory(node, &dir(0)).filter(|_| is_whole && is_alone);
+        // On a disk from before a rename, the directory of guests has its old name again.
+        let vfs = self.world.directory(node, &dir(0)).filter(|_| is_whole);
         let is_back = |name: &str| vfs.is_some_and(|vfs| vfs.stat(&path(&format!("{name}/.cosync"))).is_ok());
-        self.model.vacated.retain(|(by, name)| *by != node || !is_back(name));
+        let back = self.model.vacated.extract_if(.., |(by, name)| *by == node && is_back(name));
+        self.model.unvacated.extend(back);
         self.model.restored.insert(node);
         self.model.without_index.insert(node);
     }

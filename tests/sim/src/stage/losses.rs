@@ -329,7 +329,12 @@ impl Stage {
             }
         };
         let files = contents.into_iter().map(|(path, (.., bytes))| (in_space(path.to_string()), bytes));
-        let files = files.filter(|(path, bytes)| !bytes.is_empty() && !is_document(path));
+        // Nobody has saved the settings that a repository has while its own wait.
+        let is_interim = |bytes: &[u8]| bytes.starts_with(b"# cosync has left out the settings");
+        let is_waiting = |path: &str| entries.iter().any(|it| it.path == path && it.pending);
+        let files = files.filter(|(path, bytes)| {
+            !bytes.is_empty() && !is_document(path) && !(is_interim(bytes) && is_waiting(path))
+        });
         all.extend(files.map(|(path, bytes)| (path, Possession::Bytes(bytes))));
         all.retain(|(path, _)| !self.is_purged(path) && !self.world.ledger.may_differ(path));
         all
