@@ -350,28 +350,35 @@ fn nor_an_old_version_that_an_absent_host_brings_along_later() {
         world.ask(0, Request::Resume { space: None }).unwrap().unwrap();
         rest(&mut world);
         assert!(!reads_version_before(&mut world, &part, changed_ms), "{is_deleted}");
+        assert_eq!(changes(&mut world, LATER, &part).contains(&"x".into()), !is_deleted);
         assert_eq!(of_guest(&world, LATER, "x"), (!is_deleted).then(|| "newer".to_owned()));
     }
 }
 
 #[test]
-fn nor_one_that_only_the_absent_host_has_ever_passed_on() {
+fn nor_the_name_of_one_that_only_the_absent_host_has_ever_passed_on() {
+    for name in ["p/x", "p/x/inner", "p/x/.git/HEAD"] {
+        assert_eq!(changes_after_late_deletion(name), ["same"], "{name}");
+    }
+}
+
+fn changes_after_late_deletion(name: &str) -> Vec<String> {
     let (mut world, part) = world(26, &["same"]);
     let [other, member] = [(); 2].map(|()| add_host(&mut world));
     world.ask(member, Request::Pause { space: Some(part.clone()) }).unwrap().unwrap();
     [1, other].into_iter().for_each(|node| world.kill(node));
-    put(&mut world, member, "p/x", b"old");
+    put(&mut world, member, name, b"ref: refs/heads/main\n");
     world.run_for(Duration::from_secs(10)).unwrap();
     world.kill(0);
     Device(&mut world, member).remove("p/x");
     world.run_for(Duration::from_secs(10)).unwrap();
     world.start_after(other, Duration::ZERO);
     world.run_for(Duration::from_secs(60)).unwrap();
-    let (ticket, joined_ms) = (invite_by(&mut world, other, None).invitation, world.unix_ms(other));
+    let ticket = invite_by(&mut world, other, None).invitation;
     world.ask(LATER, Request::Join { ticket, folder: Some("/g".into()), limit_s: None }).unwrap().unwrap();
     world.start_after(0, Duration::ZERO);
     world.run_for(Duration::from_secs(60)).unwrap();
-    assert!(!reads_version_before(&mut world, &part, joined_ms));
+    changes(&mut world, LATER, &part)
 }
 
 #[test]

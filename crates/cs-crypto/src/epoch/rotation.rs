@@ -166,6 +166,12 @@ impl Epochs {
         }
     }
 
+    /// Returns when an epoch began, in Unix milliseconds. `None` if no valid statement announces it.
+    #[must_use]
+    pub fn began_ms(&self, id: &EpochId) -> Option<u64> {
+        self.known.get(id)?.began_ms
+    }
+
     /// Returns the time, in Unix milliseconds, at which `me` should replace this epoch because of
     /// its age. `None` if the epoch is unknown or `me` is not in `rotators`.
     ///
@@ -183,7 +189,7 @@ impl Epochs {
         me: &Device,
         rotators: &BTreeSet<Device>,
     ) -> Option<u64> {
-        let began = self.known.get(id)?.began_ms?;
+        let began = self.began_ms(id)?;
         if !rotators.contains(me) {
             return None;
         }

@@ -312,6 +312,20 @@ impl Keyring {
         Some((id.number, self.roots.get(&id)?.root_key()))
     }
 
+    /// The same, but for the newest epoch up to the number `limit`, if this device has one.
+    pub(crate) fn writing_up_to(&self, limit: Option<u64>) -> Option<(u64, PathKey)> {
+        let present = self.writing()?;
+        let is_it = |id: &EpochId| Some(id.number) <= limit && self.known.began_ms(id).is_some();
+        let mut roots = self.roots.iter().filter(|_| limit.is_some_and(|it| it < present.0));
+        Some(roots.rfind(|(id, _)| is_it(id)).map_or(present, |(id, root)| (id.number, root.root_key())))
+    }
+
+    /// Returns the number of the newest epoch that had begun at a time, among those whose keys are here.
+    pub(crate) fn epoch_at(&self, unix_ms: u64) -> u64 {
+        let had_begun = |id: &&EpochId| self.known.began_ms(id).is_some_and(|began| began <= unix_ms);
+        self.roots.keys().rfind(had_begun).map_or(0, |id| id.number)
+    }
+
     /// Decrypts what was sealed in an epoch. Tries all roots with that number.
     pub(crate) fn open(&self, number: u64, aad: &[u8], sealed: &[u8]) -> Option<Vec<u8>> {
         self.keys_of(number).find_map(|key| epoch::open_operation(&key, aad, sealed).ok())

@@ -16,6 +16,7 @@ use crate::replica::body::KIND_FILE;
 use crate::replica::drafts::{Draft, Edit};
 use crate::replica::keys::document_id;
 use crate::replica::replication::live::News;
+use crate::space::guests::late;
 use crate::space::guests::namesakes::GuestDirs;
 use crate::space::{Space, holes, local_edits, programs};
 
@@ -82,7 +83,9 @@ impl Space {
         if self.rotation.is_due_before_writing(cx, &self.replica) {
             self.rotate(cx).inspect_err(|_| self.rotation.retry())?;
         }
-        let (signed, previous) = self.signer.sign(cx, &self.replica, path, &body, deps, clock)?;
+        let epoch_limit = late::epoch_limit(cx, self, &body, &deps, clock);
+        let (signed, previous) =
+            self.signer.sign(cx, &self.replica, path, (&body, epoch_limit), deps, clock)?;
         self.keep_operation(cx, &signed, previous.as_ref(), Some(body))?;
         if self.links.connected_devices() > 0 {
             self.delays.begin(cx.now, self.summary().operations);

@@ -24,6 +24,10 @@ impl Members {
         self.lists().with_present.contains(who)
     }
 
+    pub(crate) fn has_readers_without_past(&self) -> bool {
+        !self.lists().with_present.is_empty()
+    }
+
     /// Whether a manager has declared that the space is for guests.
     pub(crate) fn is_for_guests(&self) -> bool {
         let mut marks = self

@@ -24,11 +24,11 @@ impl Signer {
         cx: &Context,
         replica: &Replica,
         path: BlindPath,
-        body: &Body,
+        (body, epoch_limit): (&Body, Option<u64>),
         deps: Vec<OpId>,
         clock: u64,
     ) -> Result<(Signed<Operation>, Option<OpFacts>), Fault> {
-        let (epoch, key) = replica.keys.writing().ok_or(Fault::NoKey)?;
+        let (epoch, key) = replica.keys.writing_up_to(epoch_limit).ok_or(Fault::NoKey)?;
         let (document, deps) = (document_id(body.kind(), &path), replica.eras.dropped.behind(deps));
         let signing = self.signing_key(cx, replica, document);
         let author = signing.node_id();

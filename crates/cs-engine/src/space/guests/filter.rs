@@ -17,7 +17,7 @@ use crate::files::tree::PathNode;
 use crate::replica::drafts::{Draft, Edit};
 use crate::space::Space;
 use crate::space::guests::mirror;
-use crate::space::guests::{apart, directory, outdated, same_files};
+use crate::space::guests::{apart, directory, late, outdated, same_files};
 use crate::space::spaces::Spaces;
 
 /// The paths of a part that wait.
@@ -56,6 +56,7 @@ pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event
     if spaces.get(&id).is_none_or(|it| it.guest_share.place().is_none()) {
         return;
     }
+    note_deletions(spaces, id, event);
     directory::restore_for_guests(cx, spaces, id, event);
     mirror::pass_on_deletion(cx, spaces, id, event);
     let part = &spaces[&id];
@@ -119,6 +120,22 @@ pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event
             mirror::succeed_other_hosts(cx, spaces, id, change);
         }
     }
+}
+
+/// Notes when the outer space has deleted the files that the folder of a part no longer has.
+fn note_deletions(spaces: &mut Spaces, id: SpaceId, event: &Event) -> Option<()> {
+    let paths = match event {
+        Event::Changed { changes, .. } => {
+            Vec::from_iter(changes.iter().filter(|it| it.content == Content::Deleted).map(|it| &it.path))
+        }
+        Event::Applied { path, versions } if versions.is_empty() => vec![path],
+        _ => return None,
+    };
+    let part = &spaces[&id];
+    let outer = spaces.get(&part.guest_share.place()?.outer)?;
+    let is_due = |path: &&RelPath| part.tree.has(path) || part.documents.entry(path).is_some();
+    let times = late::deleted_at((part, outer), paths.into_iter().filter(is_due));
+    spaces.get_mut(&id).map(|part| part.guest_share.deleted_at.extend(times))
 }
 
 /// Whether the outer folder knows that a file of a part is damaged.
@@ -217,8 +234,13 @@ pub(super) fn pass_on(cx: &mut Context, part: &mut Space, others: &mut Spaces) {
             .filter(|host| is_stranded && mirror::is_level_with(part, outer, host))
             .count(),
     ];
-    if part.guest_share.filter.compared.replace(changes) == Some(changes) {
+    let before = part.guest_share.filter.compared.replace(changes);
+    if before == Some(changes) {
         return;
+    } else if before.is_none() {
+        // They may be from before the start.
+        let drafted = Vec::from_iter(part.replica.drafts.iter().map(|(_, draft)| draft.path().clone()));
+        late::note(part, outer, &drafted);
     }
     let hosted = part.guest_share.place().filter(|_| !part.guest_share.hosts.is_empty());
     outer.guest_share.hosted.extend(hosted.map(|place| (part.id, place.clone())));

@@ -14,8 +14,9 @@ use crate::files::versions::{file_versions, first_saved, lineage};
 use crate::files::{is_alike, renames};
 use crate::replica::drafts::past_of;
 use crate::replica::replication::summaries::for_link;
-use crate::space::guests::directory;
+use crate::space::guests::overtaking::outlives_deletion;
 use crate::space::guests::share::GuestShare;
+use crate::space::guests::{directory, late};
 use crate::space::spaces::Spaces;
 use crate::space::{Space, groups};
 
@@ -34,8 +35,8 @@ pub(super) fn pass_on_deletion(
     let place = part.guest_share.place()?;
     let outer = spaces.get(&place.outer)?;
     let there = place.outside(path)?;
-    let node = part.tree.node(path).filter(|it| !it.is_gone() && !it.in_conflict())?;
-    let newest = node.winner()?;
+    let node = part.tree.node(path)?;
+    let newest = only_version(node)?;
     let is_deleted_after = |there: &RelPath, since: u64| {
         let is_it = |it: &Head| it.content == Content::Deleted && it.clock > since;
         outer.tree.node(there).and_then(|it| it.winner()).is_some_and(is_it)
@@ -71,8 +72,7 @@ pub(super) fn pass_on_missed(cx: &mut Context, spaces: &mut Spaces, id: SpaceId)
         return true;
     };
     let deletion = |(path, node): (RelPath, PathNode)| {
-        let newest =
-            node.winner().filter(|_| !node.is_gone() && !node.in_conflict() && node.on_disk.is_empty())?;
+        let newest = only_version(&node).filter(|_| node.on_disk.is_empty())?;
         let there = place.outside(&path)?;
         let gone = outer.tree.node(&there).filter(|it| it.is_gone() && it.is_settled())?.winner()?;
         let is_same = gone.clock > newest.clock
@@ -81,8 +81,17 @@ pub(super) fn pass_on_missed(cx: &mut Context, spaces: &mut Spaces, id: SpaceId)
         is_same.then(|| (FileVersion::new(path, Content::Deleted), node.winning()))
     };
     let deletions = Vec::from_iter(part.tree.unsettled().filter_map(deletion));
+    let times = late::deleted_at((part, outer), deletions.iter().map(|(version, _)| &version.path));
     let part = spaces.get_mut(&id).expect("it was just read");
+    part.guest_share.deleted_at.extend(times);
     deletions.is_empty() || !part.guest_share.stands_by() && groups::write_whole(part, cx, deletions).is_ok()
+}
+
+/// Returns the version that a deletion in the outer space ends too. The hidden side of a conflict is none, also once a
+/// deletion of the other side has laid it bare.
+fn only_version(node: &PathNode) -> Option<&Head> {
+    let is_shown = |head: &&Head| !outlives_deletion(node) || node.on_disk.contains(&head.id);
+    node.winner().filter(|_| !node.is_gone() && !node.in_conflict()).filter(is_shown)
 }
 
 /// Returns the versions that a change replaces, if the outer space has it as its newest one. A new side of a
@@ -252,6 +261,8 @@ fn delete_absent_groups(cx: &mut Context, part: &mut Space, outer: &Space, paths
         paths.iter().filter_map(|path| part.files.groups.whole(path)).filter(|it| is_absent(&it.anchor));
     let tops = BTreeSet::from_iter(groups.flat_map(|it| it.tops));
     if !tops.is_empty() && part.may_sign(cx) {
+        let paths = Vec::from_iter(tops.iter().flat_map(|top| part.tree.walk(top)).map(|(path, _)| path));
+        late::note(part, outer, &paths);
         // If this fails, `status` names the files.
         let _ = part.delete(cx, &Vec::from_iter(tops));
     }
@@ -265,6 +276,7 @@ pub(super) fn replace_by_outer(cx: &mut Context, part: &mut Space, outer: &Space
         let writes = together.into_iter().map(|path| replacement(cx, part, outer, path));
         let Some(writes) = writes.collect::<Option<Vec<_>>>().filter(|it| !it.is_empty()) else { continue };
         writes.iter().for_each(|(version, _)| part.files.take_back(&version.path));
+        late::note(part, outer, writes.iter().map(|(version, _)| &version.path));
         if groups::write_whole(part, cx, writes).is_ok() {
             part.settle(cx);
         }

@@ -29,6 +29,7 @@
 //! | `share` | the state of a part, and how a host that stands by follows its folder |
 //! | `bridge` | makes a part of the whole folder, for devices that cannot follow a successor |
 //! | `present` | gives a new guest the present versions instead of the history |
+//! | `late` | keeps the names of deleted files from such a guest |
 //! | `welcome` | brings a part up to date before a guest is admitted |
 //! | `purges` | purges a path in all spaces that have it |
 
@@ -37,6 +38,7 @@ pub(crate) mod bridge;
 pub(crate) mod directory;
 pub(crate) mod filter;
 pub(crate) mod hosting;
+pub(crate) mod late;
 mod mirror;
 pub(crate) mod namesakes;
 mod nested;

@@ -3,12 +3,14 @@
 use std::collections::BTreeSet;
 
 use cs_folder::{Content, FileVersion, RelPath};
+use cs_identity::OpId;
 
 use crate::base::context::Context;
 use crate::files::is_alike;
 use crate::files::tree::{Head, PathNode};
 use crate::files::versions::{file_versions, lineage};
 use crate::space::Space;
+use crate::space::guests::late;
 use crate::space::guests::mirror::{has_twin, is_against_guests};
 
 /// Returns the path in the outer space, if that has had the content of a head of the part, and has replaced it.
@@ -19,7 +21,7 @@ pub(super) fn replacement<'a>(
     head: &Head,
 ) -> Option<&'a PathNode> {
     let there = part.guest_share.place()?.outside(path)?;
-    let node = outer.tree.node(&there).filter(|_| matches!(head.content, Content::File { .. }))?;
+    let node = outer.tree.node(&there).filter(|_| head.content != Content::Deleted)?;
     let is_it = |it: &Head| is_alike(&it.content, &head.content);
     if node.heads().iter().any(is_it) {
         return None;
@@ -29,27 +31,43 @@ pub(super) fn replacement<'a>(
         // A guest may have restored it since.
         is_passed_on || head.clock < node.winner()?.clock
     } else {
-        // The outer space has both sides of a conflict with guests in a row.
         let sides = Vec::from_iter(part.tree.node(path)?.heads().iter().map(|it| it.id));
-        is_passed_on && !is_against_guests(cx, part, head, &sides) && !has_twin(cx, part, path, head)
+        is_of_outer(cx, part, head, &sides) && !has_twin(cx, part, path, head)
     };
     (is_earlier && lineage(cx, &outer.replica, &outer.tree, &there).any(|it| is_it(&it))).then_some(node)
 }
 
-/// Ends the conflicts in a part between successive versions of the outer space, which two hosts have passed on.
+/// Whether a host has passed a head on, and no edit of guests is against it. The outer space has both sides of such a
+/// conflict in a row.
+fn is_of_outer(cx: &Context, part: &Space, head: &Head, sides: &[OpId]) -> bool {
+    part.replica.stored_version(cx, &head.id).is_some_and(|it| it.is_passed_on())
+        && !is_against_guests(cx, part, head, sides)
+}
+
+/// Ends the conflicts in a part between successive states of the outer space, which two hosts have passed on. The
+/// later one may be a deletion, which the earlier one would outlive.
 pub(super) fn supersede(cx: &mut Context, part: &mut Space, outer: &Space) {
     let choice = |path: &RelPath| {
         let there = outer.tree.node(&part.guest_share.place()?.outside(path)?)?;
-        let winner = there.winner().filter(|it| there.is_settled() && it.content != Content::Deleted)?;
+        let winner = there.winner().filter(|_| there.is_settled())?;
         let heads = part.tree.node(path)?.heads();
         let newest = heads.iter().find(|it| is_alike(&it.content, &winner.content))?;
-        let is_done =
-            |it: &Head| it.content == newest.content || replacement(cx, (part, outer), path, it).is_some();
-        let version = FileVersion::new(path.clone(), newest.content.clone()).into_choice().as_merge();
-        heads.iter().all(is_done).then(|| (version, Vec::from_iter(heads.iter().map(|it| it.id))))
+        let ids = Vec::from_iter(heads.iter().map(|it| it.id));
+        let is_done = |it: &Head| {
+            it.content == newest.content
+                || it.content != Content::Dir
+                    && is_of_outer(cx, part, it, &ids)
+                    && replacement(cx, (part, outer), path, it).is_some()
+        };
+        let version = FileVersion::new(path.clone(), newest.content.clone());
+        let version = if there.is_gone() { version.as_passed_on() } else { version.into_choice().as_merge() };
+        let is_open = heads.iter().any(|it| it.content != newest.content);
+        (is_open && heads.iter().all(is_done)).then_some((version, ids))
     };
     let is_due = |path: &&RelPath| !part.guest_share.stands_by() && !part.files.groups.is_inner(path);
-    for (version, deps) in Vec::from_iter(part.tree.conflicts().iter().filter(is_due).filter_map(choice)) {
+    let paths = part.tree.conflicts().union(&part.guest_share.outliving);
+    for (version, deps) in Vec::from_iter(paths.filter(is_due).filter_map(choice)) {
+        late::note(part, outer, [&version.path]);
         if part.repeat(cx, version, deps).is_ok() {
             part.settle(cx);
         }

@@ -169,8 +169,7 @@ fn judge(
     }
 }
 
-/// Whether the newest version has survived a deletion. It may be a side of a conflict that only the part had, so it
-/// must come back.
-fn outlives_deletion(node: &PathNode) -> bool {
+/// Whether the newest version has survived a deletion. It may be a side of a conflict that only the part had.
+pub(super) fn outlives_deletion(node: &PathNode) -> bool {
     !node.is_gone() && node.heads().iter().any(|it| it.content == Content::Deleted)
 }

@@ -234,7 +234,9 @@ fn key_for(
     }
     let replacement = |outer| {
         let Body::File(file) = &body else { return None };
-        let head = space.tree.node(&file.path)?.heads().iter().find(|it| it.id == id)?;
+        // A deleted directory stays while it has files.
+        let node = space.tree.node(&file.path).filter(|it| !it.is_dir() || it.on_disk.is_empty())?;
+        let head = node.heads().iter().find(|it| it.id == id)?;
         outdated::replacement(cx, (space, outer), &file.path, head)
     };
     match outer.and_then(replacement) {

@@ -9,12 +9,13 @@ use cs_identity::{NodeId, OpId, SpaceId};
 use crate::base::context::Context;
 use crate::files::gate::Instruction;
 use crate::files::renames::NewName;
-use crate::files::tree::{PathNode, Tree};
+use crate::files::tree::Tree;
 use crate::files::{Files, TROUBLE_RETRY, View};
 use crate::replica::Replica;
 use crate::space::guests::apart::Apart;
 use crate::space::guests::filter::Filter;
-use crate::space::guests::overtaking::Overtaking;
+use crate::space::guests::late::DeletedAt;
+use crate::space::guests::overtaking::{Overtaking, outlives_deletion};
 use crate::space::guests::welcome::Welcome;
 
 /// The key prefix of [`Place`] in the store. The ID of the part follows.
@@ -92,6 +93,9 @@ pub(crate) struct GuestShare {
     pub(super) hosted: BTreeMap<SpaceId, Place>,
     /// The paths in those at which a file has just met a concurrent deletion.
     pub(super) revived: BTreeSet<RelPath>,
+    /// The paths of this part at which a file has outlived a deletion.
+    pub(super) outliving: BTreeSet<RelPath>,
+    pub(super) deleted_at: DeletedAt,
     /// The manager that was asked for keys and has not answered, and when.
     pub(super) asked: Option<(NodeId, Duration)>,
     /// The questions for keys that guests have just asked.
@@ -223,14 +227,19 @@ impl GuestShare {
         self.stands_by && self.unmatched.values().any(|content| *content == Content::Deleted)
     }
 
-    /// Notes that a path of the outer space has got a version.
+    /// Notes that a path has got a version.
     pub(crate) fn note_version(&mut self, tree: &Tree, path: &RelPath) {
-        let is_revived =
-            |node: &PathNode| !node.is_gone() && node.heads().iter().any(|it| it.content == Content::Deleted);
-        if self.hosted.values().any(|place| place.inside(path).is_some())
-            && tree.node(path).is_some_and(is_revived)
-        {
+        let is_revived = || tree.node(path).is_some_and(outlives_deletion);
+        if self.hosted.values().any(|place| place.inside(path).is_some()) && is_revived() {
             self.revived.insert(path.clone());
+        }
+        if self.place.is_some() && is_revived() {
+            self.outliving.insert(path.clone());
+        } else {
+            self.outliving.remove(path);
+        }
+        if self.deleted_at.contains_key(path) && !tree.has(path) {
+            self.deleted_at.remove(path);
         }
     }
 

@@ -1,0 +1,66 @@
+//! Keeps the names of deleted files from the guests that came later (NODE-165).
+//!
+//! A host that was away passes a deletion on when such a guest is there already. So a deletion is sealed in the epoch in
+//! which it happened. A later guest gets its key only if it has the file.
+
+use std::collections::BTreeMap;
+
+use cs_folder::{Content, RelPath};
+use cs_identity::OpId;
+
+use crate::base::context::Context;
+use crate::files::groups::{is_seal, root_stated_by};
+use crate::replica::Body;
+use crate::replica::body::deletes;
+use crate::space::Space;
+
+/// The hybrid times at which the outer space has deleted the paths that a part still has.
+pub(super) type DeletedAt = BTreeMap<RelPath, u64>;
+
+/// Returns those times for some paths. A path that the outer space has never had under this name gets the earliest.
+pub(super) fn deleted_at<'a>(
+    (part, outer): (&Space, &Space),
+    paths: impl IntoIterator<Item = &'a RelPath>,
+) -> DeletedAt {
+    let time = |path: &RelPath| {
+        let place = part.guest_share.place().filter(|_| !part.guest_share.hosts.is_empty())?;
+        let node = outer.tree.node(&place.outside(path)?);
+        let clock = node.and_then(|it| it.winner()).map_or(0, |it| it.clock);
+        node.is_none_or(|it| it.is_gone()).then(|| (path.clone(), clock))
+    };
+    paths.into_iter().filter_map(time).collect()
+}
+
+/// Notes the times of the paths that a part may be about to delete.
+pub(super) fn note<'a>(part: &mut Space, outer: &Space, paths: impl IntoIterator<Item = &'a RelPath>) {
+    let times = deleted_at((part, outer), paths);
+    part.guest_share.deleted_at.extend(times);
+}
+
+/// Returns the newest epoch that may seal an operation. `None` if that is the present one.
+pub(crate) fn epoch_limit(
+    cx: &Context,
+    space: &Space,
+    body: &Body,
+    deps: &[OpId],
+    clock: u64,
+) -> Option<u64> {
+    let replica = &space.replica;
+    let epoch_of = |id: &OpId| Some(replica.stored_operation(cx, id)?.epoch);
+    let is_deletion = match body {
+        Body::File(file) => file.content == Content::Deleted && file.departure().is_none(),
+        Body::Json { change, .. } => deletes(change),
+    };
+    if !is_deletion || !replica.members.has_readers_without_past() {
+        return None;
+    }
+    if let Body::File(seal) = body
+        && is_seal(seal)
+    {
+        // It names its repository or database.
+        let root = space.tree.node(&root_stated_by(seal)?).filter(|it| it.is_gone())?;
+        return epoch_of(&root.winner()?.id);
+    }
+    let clock = space.guest_share.deleted_at.get(body.path()).map_or(clock, |outside| clock.min(*outside));
+    deps.iter().filter_map(epoch_of).chain([replica.keys.epoch_at(clock >> 16)]).max()
+}
