@@ -149,8 +149,9 @@ impl View<'_> {
     /// Returns the versions that a draft supersedes. It names lost ones, since a peer may still return them.
     pub(crate) fn deps_of_draft(&self, draft: &Draft) -> Vec<OpId> {
         let mut deps = self.replica.drafts.resolve(&draft.deps);
-        let guess =
-            self.before_lost(draft.path()).filter(|it| !deps.contains(&it.id) && self.has_lost(&deps));
+        // Damage can also bring back a draft that was signed long ago.
+        let guess = self.before_lost(draft.path()).filter(|it| it.clock < draft.clock);
+        let guess = guess.filter(|it| !deps.contains(&it.id) && self.has_lost(&deps));
         deps.extend(guess.map(|it| it.id));
         deps
     }

@@ -13,6 +13,7 @@ use crate::base::context::Context;
 use crate::base::text::named;
 use crate::files::gate::Instruction;
 use crate::files::is_alike;
+use crate::files::renames::OutdatedDir;
 use crate::files::tree::PathNode;
 use crate::replica::drafts::{Draft, Edit};
 use crate::space::Space;
@@ -339,11 +340,15 @@ fn is_saved_elsewhere(cx: &Context, spaces: &Spaces, part: &Space, path: &RelPat
     // A rename writes the new name and its inner directories before it ends the old name.
     let named_at = outer.tree.node(dir).and_then(|node| node.heads().iter().map(|head| head.clock).max());
     let since = part.guest_share.dir_since.min(named_at.unwrap_or(u64::MAX));
-    let held = outer.tree.node(&there).into_iter().flat_map(|node| node.sides_on_disk());
-    let outdated = held.flat_map(|head| view.outdated_dirs(cx, &there, head));
-    outdated.filter(|it| !directory::was_of_part(cx, outer, &part.id, it)).any(|it| {
+    let is_another = |it: &OutdatedDir| {
         // A file can overtake the versions that make its directory another one.
         let is_unknown = it.path == *dir && !view.has_version(cx, dir, it.seen);
-        is_unknown || it.seen < since && dir.holds(&it.path) && view.is_replaced(cx, &it)
+        is_unknown || it.seen < since && dir.holds(&it.path) && view.is_replaced(cx, it)
+    };
+    let mut held = outer.tree.node(&there).into_iter().flat_map(|node| node.sides_on_disk());
+    held.any(|head| {
+        let outdated = view.outdated_dirs(cx, &there, head);
+        !outdated.iter().any(|it| it.path == *dir && directory::was_of_part(cx, outer, &part.id, it))
+            && outdated.iter().any(|it| is_another(it) && !directory::was_of_part(cx, outer, &part.id, it))
     })
 }
