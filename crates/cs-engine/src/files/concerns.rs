@@ -86,9 +86,16 @@ impl Files {
     /// Has the folder report the interim settings of the repositories for which the space has no others.
     pub(crate) fn share_interim(&self, cx: &mut Context, view: View<'_>) {
         for path in self.concerned(&[Concern::Interim]) {
-            // The settings that wait follow a rename later.
-            let may_follow =
-                || view.in_former_repositories(cx, self, path).iter().any(|it| view.tree.has(it));
+            // The settings that wait follow a rename later, unless a decision has kept their repository too.
+            let has_stayed = |old: &RelPath| {
+                self.groups.anchor_above(old).is_some_and(|anchor| view.tree.has(&anchor))
+                    && self.groups.is_at_rest_above(view.tree, old)
+            };
+            let may_follow = || {
+                view.in_former_repositories(cx, self, path)
+                    .iter()
+                    .any(|it| view.tree.has(it) && !has_stayed(it))
+            };
             if !view.tree.has(path) && self.groups.is_at_rest_above(view.tree, path) && !may_follow() {
                 self.send(cx, Instruction::allow(path.clone()));
             }

@@ -6,7 +6,7 @@ use cs_folder::{IGNORE_FILE, Vfs};
 use cs_proto::api::Request;
 use cs_store::Disk;
 
-use super::{Stage, dir};
+use super::{HEADER, Stage, dir};
 use crate::generator::{GUEST_DIR, GUEST_SPACE, PRIVATE_NAMES, guest_dir_of};
 use crate::model::{FolderId, marks};
 use crate::scene::path;
@@ -168,8 +168,11 @@ impl Stage {
         if len == 0 || is_last_copy || !vfs.damage(&path(name), at % len) {
             return Ok(false);
         }
+        // Tiny files differ only in their stamps, so one bit can turn one into another.
+        let mut damaged = marks(&vfs.get(&path(name)).unwrap_or_default());
+        damaged.retain(|mark| len > HEADER || !self.model.saves.contains_key(mark));
         self.accept_disk(node);
-        for mark in marks(&vfs.get(&path(name)).unwrap_or_default()) {
+        for mark in damaged {
             self.model.saves.entry(mark).and_modify(|save| save.is_damage = true);
         }
         self.world.ledger.damages += 1;

@@ -179,9 +179,14 @@ pub(super) fn succeed_other_hosts(cx: &Context, spaces: &mut Spaces, id: SpaceId
             && !change.base.contains(&head.id)
     };
     // If the deletion is a rename that the file must follow, it does so in the outer space.
-    let is_outdated = |head: &&Head| {
-        (head.content == Content::Deleted || earlier_outside(cx, spaces, part, head, change).is_some())
-            && !is_against_guests(cx, part, head, &change.base)
+    let is_content = |id: &OpId| part.replica.content_of(cx, id) != Some(Content::Deleted);
+    let edits = Vec::from_iter(change.base.iter().copied().filter(is_content));
+    let is_outdated = |head: &&Head| match head.content {
+        Content::Deleted => !is_against_guests(cx, part, head, &edits),
+        _ => {
+            earlier_outside(cx, spaces, part, head, change).is_some()
+                && !is_against_guests(cx, part, head, &change.base)
+        }
     };
     let outdated =
         Vec::from_iter(heads.into_iter().flatten().filter(is_unread).filter(is_outdated).map(|it| it.id));
