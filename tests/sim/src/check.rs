@@ -540,8 +540,9 @@ impl World {
                     if lacks_past && author != node {
                         continue;
                     }
-                    let is_nowhere = self.ledger.set_back.len() > 1 || self.ledger.has_dropped_era;
-                    let may_be_lost = is_nowhere && self.ledger.set_back.contains(author);
+                    // A dropped era also takes what a node has only heard, if its author has lost that.
+                    let may_be_lost = self.ledger.has_dropped_era
+                        || self.ledger.set_back.len() > 1 && self.ledger.set_back.contains(author);
                     let mut said = said.clone();
                     said.retain(|(path, _)| !self.stays_private(*author, &members, path));
                     if let Some((path, content)) =
