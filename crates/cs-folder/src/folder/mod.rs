@@ -290,18 +290,6 @@ impl<F: Vfs> Folder<F> {
         Ok(self.index.put_entry(path, &Entry { pending: true, ..entry })?)
     }
 
-    /// Lets the next scan report a deletion again, if these are the very versions that a user has deleted here. The core
-    /// has lost that deletion then. Returns whether they are.
-    pub(crate) fn delete_again(&mut self, path: &RelPath, versions: &[Version]) -> Result<bool, FolderError> {
-        let is_lost = self.index.entry(path)?.is_some_and(|it| it.ended == Some(digest(versions)));
-        if is_lost {
-            self.dirty.insert(path.clone());
-            self.unsynced = true;
-            self.index.put_entry(path, &Entry { pending: true, ..Entry::tombstone(versions.to_vec()) })?;
-        }
-        Ok(is_lost)
-    }
-
     /// Refuses a local change. It stays on disk, and later scans report it again.
     /// [`Folder::set_aside`] or the next [`Folder::apply`] to its path moves it to `kept/`.
     pub fn withdraw(&mut self, path: &RelPath) {

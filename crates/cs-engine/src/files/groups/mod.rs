@@ -29,6 +29,7 @@
 //! | `first_side` | gives one side of a conflict to a folder that has none |
 //! | `conflicts` | lists the conflicts of groups, and takes decisions |
 //! | `lost` | takes back a state of which a part is nowhere |
+//! | `withheld` | deletes and restores the hooks and settings that wait |
 //! | `whole` | gives commands whole groups, and their complete states |
 
 mod conflicts;
@@ -50,6 +51,7 @@ mod review;
 mod roots;
 mod sides;
 mod whole;
+mod withheld;
 
 pub(crate) use kinds::is_upkeep;
 pub(crate) use marks::{is_seal, root_stated_by, seals_path};
