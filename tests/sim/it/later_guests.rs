@@ -381,6 +381,49 @@ fn changes_after_late_deletion(name: &str) -> Vec<String> {
     changes(&mut world, LATER, &part)
 }
 
+/// Returns a world in which n0 has invited to `p`, and nobody has come. n1 is a second host.
+fn world_with_unused_invitation(seed: u64) -> (World, String) {
+    let (mut world, _) = world_of(seed, &[Access::Manage]);
+    ["p/deleted", "p/same"].into_iter().for_each(|name| put(&mut world, 0, name, b"first"));
+    assert_eq!(world.add_machine(), LATER);
+    rest(&mut world);
+    let part = invite(&mut world, None).space;
+    world.run_for(Duration::from_secs(20)).unwrap();
+    (world, part)
+}
+
+#[test]
+fn nor_one_that_a_host_still_has_which_returns_while_the_inviter_is_away() {
+    let (mut world, part) = world_with_unused_invitation(29);
+    world.kill(1);
+    Device(&mut world, 0).remove("p/deleted");
+    join(&mut world, LATER, None);
+    world.kill(0);
+    world.start_after(1, Duration::ZERO);
+    world.run_for(Duration::from_secs(60)).unwrap();
+    put(&mut world, 1, "p/new", b"present");
+    world.run_for(Duration::from_secs(20)).unwrap();
+    assert_eq!(changes(&mut world, LATER, &part), ["new", "same"]);
+    world.start_after(0, Duration::ZERO);
+    rest(&mut world);
+    assert_eq!(changes(&mut world, LATER, &part), ["new", "same"]);
+}
+
+#[test]
+fn the_restore_of_a_directory_leaves_out_what_was_deleted_after_the_invitation_and_before_the_join() {
+    let (mut world, _) = world_with_unused_invitation(30);
+    Device(&mut world, 0).remove("p/deleted");
+    join(&mut world, LATER, None);
+    Device(&mut world, 0).remove("p/same");
+    world.run_for(Duration::from_secs(10)).unwrap();
+    world
+        .ask(1, Request::Restore { space: Some("d".into()), path: "p".into(), version: None })
+        .unwrap()
+        .unwrap();
+    rest(&mut world);
+    assert_eq!(["deleted", "same"].map(|name| of_guest(&world, LATER, name).is_some()), [false, true]);
+}
+
 #[test]
 fn a_deleted_file_of_a_guest_does_not_come_back_with_a_host_that_had_passed_it_on_too() {
     let (mut world, part) = world(27, &["same"]);

@@ -1,6 +1,6 @@
 //! Finds the readers that get the present versions instead of the history (NODE-165).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cs_identity::control::Action;
 use cs_identity::{NodeId, Rights};
@@ -26,6 +26,12 @@ impl Members {
 
     pub(crate) fn has_readers_without_past(&self) -> bool {
         !self.lists().with_present.is_empty()
+    }
+
+    /// Returns the managers that have admitted such readers, each with when it last did, in Unix milliseconds.
+    pub(crate) fn admissions_without_past(&self) -> BTreeMap<NodeId, u64> {
+        let marks = self.graph.extensions(GETS_PRESENT, Rights::MANAGE);
+        marks.filter(|_| self.has_readers_without_past()).map(|mark| (mark.author, mark.unix_ms)).collect()
     }
 
     /// Whether a manager has declared that the space is for guests.

@@ -63,6 +63,19 @@ pub(super) fn agree_on_path(cx: &mut Context, part: &mut Space, outer: &mut Spac
     }
 }
 
+/// Names a part again once this host has admitted a guest without the past. All members then know since when.
+pub(super) fn date_admission(cx: &mut Context, part: &Space, outer: &mut Space) {
+    let Some(admitted_ms) = part.replica.members.admissions_without_past().remove(&cx.me) else { return };
+    let Some((named_ms, named)) = guest_dirs::parts_at(&outer.replica, u64::MAX).remove(&part.id) else {
+        return;
+    };
+    let is_current =
+        part.guest_share.place().is_some_and(|it| it.path == named.path) && !part.guest_share.has_lost_dir;
+    if is_current && (named_ms + 1..=cx.unix_ms()).contains(&admitted_ms) {
+        name_part(cx, outer, part.id, &named);
+    }
+}
+
 fn name_part(cx: &mut Context, outer: &mut Space, part: SpaceId, named: &NewName) -> bool {
     let Some(actions) = guest_dirs::naming(&outer.replica, &part, named) else { return false };
     outer.signer.has_caught_up() && actions.into_iter().all(|it| outer.state(cx, it).is_ok())

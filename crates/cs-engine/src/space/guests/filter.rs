@@ -62,6 +62,15 @@ pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event
     mirror::pass_on_deletion(cx, spaces, id, event);
     let part = &spaces[&id];
     let is_damaged = |path: &RelPath| is_damaged_outside(spaces, part, path);
+    let has_changes =
+        matches!(event, Event::Changed { .. }) && part.replica.members.has_readers_without_past();
+    let admissions = has_changes.then(|| part.replica.members.admissions_without_past()).unwrap_or_default();
+    let may_be_past = |path: &RelPath, content: &Content| {
+        let outer = part.guest_share.place().and_then(|place| spaces.get(&place.outer));
+        outer.is_some_and(|outer| late::awaited_host(cx, (part, outer), &admissions, path).is_some())
+            && !part.tree.node(path).is_some_and(|node| node.shows(content))
+            && !part.guest_share.filter.renamed.contains(path)
+    };
     let must_wait = |LocalChange { path, content, .. }: &mut LocalChange| {
         // A repository or database is shared whole.
         let is_of_group = part.files.groups.is_inner(path)
@@ -70,7 +79,10 @@ pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event
             || part.guest_share.filter.renamed.contains(path)
             || is_shared(spaces, part, path) && !is_unseen_outside(cx, spaces, part, (path, content));
         *content != Content::Deleted
-            && (!is_known || is_damaged(path) || may_be_of_predecessor(cx, spaces, part, (path, content)))
+            && (!is_known
+                || is_damaged(path)
+                || may_be_past(path, content)
+                || may_be_of_predecessor(cx, spaces, part, (path, content)))
     };
     let waiting = match event {
         Event::Changed { changes, .. } => {
@@ -210,13 +222,32 @@ pub(super) fn notice(cx: &Context, spaces: &Spaces, part: &Space) -> Option<Cond
     (!paths.is_empty()).then(|| Condition::new(ConditionKind::Guests, text()).with_remedy(remedy))
 }
 
+/// Names the files that guests get only once their inviter has shown that they still exist.
+pub(super) fn late_notice(cx: &Context, spaces: &Spaces, part: &Space) -> Option<Condition> {
+    let outer = spaces.get(&part.guest_share.place()?.outer)?;
+    let admissions = part.replica.members.admissions_without_past();
+    let awaited = |path| Some((path, late::awaited_host(cx, (part, outer), &admissions, path)?));
+    let (paths, hosts): (Vec<_>, Vec<_>) =
+        part.guest_share.filter.withheld.iter().filter_map(awaited).unzip();
+    let host = cx.called(hosts.first()?);
+    let text = format!(
+        "Guests do not get these yet, since {host} may have deleted them before they came: {}.",
+        named(&paths)
+    );
+    Some(
+        Condition::new(ConditionKind::Guests, text)
+            .with_remedy("Connect that device, or save them again to share them."),
+    )
+}
+
 /// Has the folder of a part report the paths that the outer space has got since.
 pub(super) fn pass_on(cx: &mut Context, part: &mut Space, others: &mut Spaces) {
     let Some(outer) = part.guest_share.place().and_then(|place| others.get_mut(&place.outer)) else {
         part.files.paths.left_to_outer = None;
         return;
     };
-    let is_stranded = part.files.paths.stranded().next().is_some();
+    let awaits_hosts =
+        part.files.paths.stranded().next().is_some() || part.replica.members.has_readers_without_past();
     let changes = [
         outer.replica.operations.len(),
         outer.replica.drafts.len(),
@@ -232,7 +263,7 @@ pub(super) fn pass_on(cx: &mut Context, part: &mut Space, others: &mut Spaces) {
         part.guest_share
             .hosts
             .iter()
-            .filter(|host| is_stranded && mirror::is_level_with(part, outer, host))
+            .filter(|host| awaits_hosts && mirror::is_level_with(part, outer, host))
             .count(),
     ];
     let before = part.guest_share.filter.compared.replace(changes);

@@ -99,6 +99,7 @@ fn review(cx: &mut Context, spaces: &mut Spaces) {
             match outer.filter(|outer| !has_left(cx, outer)) {
                 Some(outer) => {
                     directory::agree_on_path(cx, part, outer);
+                    directory::date_admission(cx, part, outer);
                     agree_on_hosts(cx, part, outer);
                 }
                 None => part_ways(cx, part),

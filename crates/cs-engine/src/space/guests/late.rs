@@ -1,18 +1,19 @@
-//! Keeps the names of deleted files from the guests that came later (NODE-165).
+//! Keeps a host that was away from showing deleted files to the guests that have come meanwhile (NODE-165).
 //!
-//! A host that was away passes a deletion on when such a guest is there already. So a deletion is sealed in the epoch in
-//! which it happened. A later guest gets its key only if it has the file.
+//! It passes no old file on until it has heard from their inviter. And it seals a deletion in the epoch in which that
+//! happened, so a later guest gets its key only if it has the file.
 
 use std::collections::BTreeMap;
 
 use cs_folder::{Content, RelPath};
-use cs_identity::OpId;
+use cs_identity::{NodeId, OpId};
 
 use crate::base::context::Context;
 use crate::files::groups::{is_seal, root_stated_by};
 use crate::replica::Body;
 use crate::replica::body::deletes;
 use crate::space::Space;
+use crate::space::guests::mirror::has_all_of;
 
 /// The hybrid times at which the outer space has deleted the paths that a part still has.
 pub(super) type DeletedAt = BTreeMap<RelPath, u64>;
@@ -35,6 +36,22 @@ pub(super) fn deleted_at<'a>(
 pub(super) fn note<'a>(part: &mut Space, outer: &Space, paths: impl IntoIterator<Item = &'a RelPath>) {
     let times = deleted_at((part, outer), paths);
     part.guest_share.deleted_at.extend(times);
+}
+
+/// Returns the host that may have deleted or replaced a content before it admitted a guest, if the outer space has yet to
+/// catch up with that. `admissions` are those of the part.
+pub(super) fn awaited_host(
+    cx: &Context,
+    (part, outer): (&Space, &Space),
+    admissions: &BTreeMap<NodeId, u64>,
+    path: &RelPath,
+) -> Option<NodeId> {
+    let mut others = admissions.iter().filter(|(host, _)| part.guest_share.hosts.contains(host)).peekable();
+    others.peek()?;
+    let node = outer.tree.node(&part.guest_share.place()?.outside(path)?)?;
+    let held_ms = outer.replica.latest(cx, &node.on_disk)? >> 16;
+    let is_behind = |host| node.needs_change() || !has_all_of(outer, host);
+    others.find(|(host, admitted_ms)| held_ms < **admitted_ms && is_behind(host)).map(|(host, _)| *host)
 }
 
 /// Returns the newest epoch that may seal an operation. `None` if that is the present one.

@@ -251,8 +251,12 @@ pub(super) fn take_back_overruled(cx: &mut Context, part: &mut Space, outer: &Sp
 
 /// Whether a host is connected in a part, and the outer space has all its versions.
 pub(super) fn is_level_with(part: &Space, outer: &Space, host: &NodeId) -> bool {
-    part.links.contains_key(host)
-        && outer.links.get(host).is_some_and(|link| link.is_in_sync(&for_link(outer.summary(), link)))
+    part.links.contains_key(host) && has_all_of(outer, host)
+}
+
+/// Whether a space is in sync with a connected device.
+pub(super) fn has_all_of(space: &Space, device: &NodeId) -> bool {
+    space.links.get(device).is_some_and(|link| link.is_in_sync(&for_link(space.summary(), link)))
 }
 
 /// Deletes the repositories and databases of these paths that neither the folder nor the outer space has.

@@ -29,7 +29,7 @@
 //! | `share` | the state of a part, and how a host that stands by follows its folder |
 //! | `bridge` | makes a part of the whole folder, for devices that cannot follow a successor |
 //! | `present` | gives a new guest the present versions instead of the history |
-//! | `late` | keeps the names of deleted files from such a guest |
+//! | `late` | keeps a host that was away from showing deleted files to such a guest |
 //! | `welcome` | brings a part up to date before a guest is admitted |
 //! | `purges` | purges a path in all spaces that have it |
 
@@ -304,7 +304,11 @@ pub(crate) fn guest_problems(cx: &Context, spaces: &Spaces, inner: &Space) -> Ve
                 ))
         })
     };
-    let notices = [filter::notice(cx, spaces, inner), mirror::programs_notice(spaces, inner)];
+    let notices = [
+        filter::notice(cx, spaces, inner),
+        filter::late_notice(cx, spaces, inner),
+        mirror::programs_notice(spaces, inner),
+    ];
     spaces.values().filter_map(problem).chain(notices.into_iter().flatten()).collect()
 }
 

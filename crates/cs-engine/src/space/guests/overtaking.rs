@@ -14,7 +14,6 @@ use crate::base::context::Context;
 use crate::files::is_alike;
 use crate::files::tree::{Head, PathNode, Tree};
 use crate::replica::Body;
-use crate::replica::replication::summaries::for_link;
 use crate::space::Space;
 use crate::space::guests::mirror;
 use crate::space::spaces::Spaces;
@@ -152,8 +151,7 @@ fn judge(
     let is_of_dir = |it: &&Head| it.content != Content::Deleted || it.clock > part.guest_share.dir_since;
     let outside = outer.tree.node(&there).and_then(PathNode::winner).filter(is_of_dir);
     let has_come = |head: &Head| outside.is_some_and(|it| is_alike(&it.content, &head.content));
-    let link = outer.links.get(&passed.author);
-    let is_level = link.is_some_and(|it| it.is_in_sync(&for_link(outer.summary(), it)));
+    let is_level = mirror::has_all_of(outer, &passed.author);
     let is_changing = outer.tree.is_unsettled(&there) && !outer.files.leaves_out(&there);
     if has_come(passed)
         || node.winner().is_some_and(has_come)

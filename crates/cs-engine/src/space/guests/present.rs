@@ -20,7 +20,7 @@ use crate::replica::keys::document_id;
 use crate::replica::replication::summaries;
 use crate::replica::{Body, Replica};
 use crate::space::Space;
-use crate::space::guests::outdated;
+use crate::space::guests::{mirror, outdated};
 use crate::space::spaces::Spaces;
 
 /// After this time without an answer, the question may go to another manager.
@@ -50,13 +50,10 @@ pub(crate) fn is_default(cx: &Context, space: &Space, who: NodeId) -> bool {
 /// Whether a writer of a part may have operations that this device lacks.
 fn may_have_unseen_past(cx: &Context, part: &Space, who: NodeId) -> bool {
     let members = &part.replica.members;
-    let is_level = |other: &NodeId| {
-        part.links.get(other).is_some_and(|link| link.is_in_sync(&summaries::for_link(part.summary(), link)))
-    };
     let may_write = |other: &NodeId| *other != who && members.rights_of(cx, other).contains(Rights::WRITE);
     // Until the first guest comes, only the creator has a folder.
     (part.guest_share.has_guests || part.guest_share.is_adopted())
-        && !members.other_devices().filter(may_write).all(|other| is_level(&other))
+        && !members.other_devices().filter(may_write).all(|other| mirror::has_all_of(part, &other))
 }
 
 /// Whether a space is a directory of another one on this device.
@@ -237,11 +234,16 @@ fn key_for(
         // A deleted directory stays while it has files.
         let node = space.tree.node(&file.path).filter(|it| !it.is_dir() || it.on_disk.is_empty())?;
         let head = node.heads().iter().find(|it| it.id == id)?;
-        outdated::replacement(cx, (space, outer), &file.path, head)
+        let node = outdated::replacement(cx, (space, outer), &file.path, head)?;
+        // A restore repeats an earlier content, and may not have reached the outer space yet.
+        let is_sure = node.winner().is_some_and(|it| it.clock > head.clock)
+            || !space.guest_share.hosts.contains(&head.author)
+            || mirror::has_all_of(outer, &head.author);
+        Some((node, is_sure))
     };
     match outer.and_then(replacement) {
-        Some(node) if node.is_settled() => Some(NONE),
-        Some(node) if node.is_gone() => None,
+        Some((node, true)) if node.is_settled() => Some(NONE),
+        Some((node, _)) if node.is_settled() || node.is_gone() => None,
         _ => key(),
     }
 }
