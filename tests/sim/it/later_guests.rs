@@ -399,8 +399,10 @@ fn nor_one_that_a_host_still_has_which_returns_while_the_inviter_is_away() {
     Device(&mut world, 0).remove("p/deleted");
     join(&mut world, LATER, None);
     world.kill(0);
+    // The guest brings the deletion before the folder of the part has seen the file.
+    world.slow_opening(1, Duration::from_secs(15));
     world.start_after(1, Duration::ZERO);
-    world.run_for(Duration::from_secs(60)).unwrap();
+    world.run_for(Duration::from_secs(120)).unwrap();
     put(&mut world, 1, "p/new", b"present");
     world.run_for(Duration::from_secs(20)).unwrap();
     assert_eq!(changes(&mut world, LATER, &part), ["new", "same"]);
