@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use cs_folder::{MemVfs, Rename, Vfs, VfsFile};
-use cs_proto::api::{Access, Call, PastQuery, PastSelection, Response, WithheldAction, WithheldQuery};
+use cs_proto::api::{
+    Access, Call, PastQuery, PastSelection, Request, Response, WithheldAction, WithheldQuery,
+};
 use cs_proto::build;
 use cs_sim::World;
 use cs_sim::scene::{conflicts, file, path, put, world_of};
@@ -337,6 +339,20 @@ fn interim_settings_go_along_with_their_repository_and_leave_with_it() {
         world.converge(Duration::from_secs(60)).unwrap();
         assert!(["r", "s"].iter().all(|top| world.directory(0, "/d").unwrap().stat(&path(top)).is_err()));
     }
+}
+
+#[test]
+fn a_restored_hook_that_waits_follows_the_rename_of_its_repository() {
+    let (mut world, _) = world_of(17, &[Access::Write]);
+    put(&mut world, 1, "r/.git/HEAD", b"ref: refs/heads/main\n");
+    put(&mut world, 1, HOOK, b"theirs");
+    decide(&mut world, WithheldAction::List);
+    world.ask(0, Request::Delete { space: None, paths: vec![HOOK.into()] }).unwrap().unwrap();
+    assert_eq!(decide(&mut world, WithheldAction::List), [""; 0]);
+    world.ask(0, Request::Restore { space: None, path: HOOK.into(), version: None }).unwrap().unwrap();
+    assert_eq!(decide(&mut world, WithheldAction::List), [HOOK]);
+    rename(&mut world, 0, ["r", "s"]);
+    assert_eq!(decide(&mut world, WithheldAction::List), ["s/.git/hooks/pre-commit"]);
 }
 
 #[test]

@@ -98,17 +98,17 @@ impl Members<'_> {
     }
 
     /// Returns the versions that take this device's minor changes, such as a fetch, to the name that `tip` has
-    /// given the repository. Once the folder has applied the rename, files under the old name are new ones.
+    /// given the repository. Once the folder has applied the rename, files under the old name are new ones. A
+    /// hook or setting that waits is no such file.
     pub(super) fn minor_followers(&self, cx: &Context, tip: &Sealed) -> Option<Vec<Write>> {
         let (tree, anchor) = (self.view.tree, self.kind.anchor(self.root)?);
         let is_leaving = self.kind == Kind::Git && tree.node(&anchor)?.is_gone();
-        if !is_leaving || self.view.content_on_disk(cx, &anchor)? == Content::Deleted {
-            return None;
-        }
-        let to = self.new_root(cx, tip)?;
+        let to = is_leaving.then(|| self.new_root(cx, tip))??;
+        let has_left = self.view.content_on_disk(cx, &anchor).is_none_or(|it| it == Content::Deleted);
         let mut writes = Vec::new();
         self.visit(self.kind.inner(self.root), |path, node, role| {
             let own = node.heads().iter().find(|it| it.author == cx.me && it.content != Content::Deleted);
+            let own = own.filter(|it| !has_left || role == Role::Setting && !node.on_disk.contains(&it.id));
             let Some((own, new)) = own.zip(path.moved(self.root, &to)) else { return };
             let there = tree.node(&new).map(|node| node.heads()).unwrap_or_default();
             // A setting may have been changed before its rename, or with it.
