@@ -2,7 +2,9 @@
 
 use std::time::Duration;
 
-use cs_proto::api::Access;
+use cs_folder::Vfs;
+use cs_proto::api::{Access, Request};
+use cs_sim::World;
 use cs_sim::scene::{file, invite, join, path, put, world_of};
 
 const LOG: &str = "log-00000000";
@@ -38,26 +40,51 @@ fn no_file_goes_back_if_the_damage_hits_the_admission_of_a_device() {
 
 #[test]
 fn a_file_stays_deleted_if_the_log_has_lost_that() {
-    for (eighth, author) in (1..8).flat_map(|eighth| [(eighth, 0), (eighth, 1)]) {
+    assert_stays_deleted("deleted", remove);
+}
+
+#[test]
+fn so_does_one_that_a_command_has_deleted() {
+    assert_stays_deleted("deleted", |world| {
+        world.ask(0, Request::Delete { space: None, paths: vec!["deleted".into()] }).unwrap().unwrap();
+    });
+}
+
+#[test]
+fn so_does_a_repository() {
+    assert_stays_deleted("deleted/.git/HEAD", remove);
+}
+
+fn remove(world: &mut World) {
+    world.edit(0, "/d", &["deleted"], |vfs| vfs.remove_all(&path("deleted")));
+}
+
+/// Damages a part of the records of a deletion, or all of them.
+fn assert_stays_deleted(name: &str, delete: fn(&mut World)) {
+    for (eighth, author) in (0..8).flat_map(|eighth| [(eighth, 0), (eighth, 1)]) {
         let (mut world, _) = world_of(1, &[Access::Write]);
-        put(&mut world, author, "deleted", b"one");
+        put(&mut world, author, name, b"ref: refs/heads/main\n");
         world.run_for(REST).unwrap();
         world.kill(1);
         world.run_for(REST).unwrap();
         let disk = world.disk(0);
         let end = || disk.content(LOG).unwrap().iter().rposition(|byte| *byte != 0).unwrap() as u64;
         let before = end();
-        world.edit(0, "/d", &["deleted"], |vfs| vfs.remove_all(&path("deleted")));
+        delete(&mut world);
         world.run_for(REST).unwrap();
-        let damaged = before + (end() - before) * eighth / 8;
+        let damaged = match eighth {
+            0 => Vec::from_iter((before..end()).step_by(16).skip(1)),
+            _ => vec![before + (end() - before) * eighth / 8],
+        };
         put(&mut world, 0, "later", b"follows the damage in the log");
         world.run_for(REST).unwrap();
 
         world.restart_with_salvage(0);
-        assert!(disk.flip_bit(LOG, 8 * damaged));
+        assert!(damaged.iter().all(|at| disk.flip_bit(LOG, 8 * at)));
         world.start_after(1, REST);
         world.run_for(4 * REST).unwrap();
-        assert_eq!([0, 1].map(|node| file(&world, node, "deleted")), [None, None], "{eighth} {author}");
+        let is_there = |node| world.directory(node, "/d").unwrap().stat(&path("deleted")).is_ok();
+        assert_eq!([0, 1].map(is_there), [false, false], "{eighth} {author}");
         assert!(file(&world, 1, "later").is_some());
     }
 }

@@ -47,6 +47,7 @@ pub(crate) struct Details {
     pub(crate) renamed_to: Option<(RelPath, Vec<OpId>)>,
     pub(crate) is_untrusted: bool,
     pub(crate) is_purged: bool,
+    pub(crate) is_own: bool,
 }
 
 impl Files {
@@ -181,9 +182,9 @@ impl Instruction {
     pub(crate) fn with_details(mut self, details: impl Fn(&Update) -> Details) -> Self {
         if let Command::Apply { updates } | Command::Stage { updates, .. } = &mut self.0 {
             for update in updates {
-                let Details { access, private_dirs, replaces, renamed_to, is_untrusted, is_purged } =
+                let Details { access, private_dirs, replaces, renamed_to, is_untrusted, is_purged, is_own } =
                     details(update);
-                (update.is_untrusted, update.is_purged) = (is_untrusted, is_purged);
+                (update.is_untrusted, update.is_purged, update.is_own) = (is_untrusted, is_purged, is_own);
                 (update.access, update.private_dirs) = (access, private_dirs);
                 (update.replaces, update.renamed_to) = (replaces, renamed_to);
             }

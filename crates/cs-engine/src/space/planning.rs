@@ -187,6 +187,7 @@ impl Space {
                 && (!self.files.is_allowed(&self.tree, path) || is_of_other_side(path, versions))
                 && !self.files.is_known_stand_in(path, content),
             is_purged: self.purging.has_deleted(&self.replica, &self.tree, path),
+            is_own: self.tree.node(path).and_then(|node| node.winner()).is_some_and(|it| it.author == cx.me),
         });
         self.files.send(cx, instruction);
     }

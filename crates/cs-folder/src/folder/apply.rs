@@ -318,7 +318,8 @@ impl<F: Vfs> Folder<F> {
                 }
             }
         }
-        self.record(path, Entry::tombstone(versions.to_vec()))
+        let ended = self.own_deletions.take(path);
+        self.record(path, Entry { ended, ..Entry::tombstone(versions.to_vec()) })
     }
 
     /// Handles the removal of a directory that is not empty. It is removed with its last entry.

@@ -227,6 +227,8 @@ pub struct Update {
     pub is_untrusted: bool,
     /// Whether this is the deletion of a purge. It also removes a file that was ignored later, and has not changed.
     pub is_purged: bool,
+    /// Whether this device has written the versions. If the core loses such a deletion, the folder reports it again.
+    pub is_own: bool,
 }
 
 impl Update {
@@ -241,6 +243,7 @@ impl Update {
             renamed_to: None,
             is_untrusted: false,
             is_purged: false,
+            is_own: false,
         }
     }
 }

@@ -9,6 +9,7 @@ pub(crate) mod freed;
 pub(crate) mod messages;
 pub(crate) mod missing;
 pub(crate) mod old_versions;
+pub(crate) mod own_deletions;
 pub(crate) mod pacing;
 pub(crate) mod place;
 pub(crate) mod programs;
@@ -32,6 +33,7 @@ use crate::folder::apply::Emptying;
 use crate::folder::busy::Busy;
 use crate::folder::damage::Damage;
 use crate::folder::download::Downloads;
+use crate::folder::own_deletions::OwnDeletions;
 use crate::folder::pacing::Pacing;
 use crate::folder::place::Staged;
 use crate::folder::programs::Programs;
@@ -108,6 +110,7 @@ pub struct Folder<F: Vfs> {
     /// Paths with a change that was reported and not confirmed. It is not reported again.
     pub(crate) awaiting: BTreeSet<RelPath>,
     pub(crate) withdrawn: Withdrawn,
+    pub(crate) own_deletions: OwnDeletions,
     /// Paths at which an edit was confirmed while another version was being fetched. That version
     /// is placed only if it is applied again.
     pub(crate) overtaken: BTreeSet<RelPath>,
@@ -196,6 +199,7 @@ impl<F: Vfs> Folder<F> {
             interim: Interim::default(),
             awaiting: BTreeSet::new(),
             withdrawn: Withdrawn::default(),
+            own_deletions: OwnDeletions::default(),
             overtaken: BTreeSet::new(),
             expected: BTreeMap::new(),
             placeholders: Placeholders::default(),

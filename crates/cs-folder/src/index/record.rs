@@ -26,7 +26,7 @@ pub(crate) struct Entry {
     pub(crate) source: Option<u64>,
     /// Whether a user changed its read permissions, and that is not confirmed yet.
     pub(crate) is_chosen: bool,
-    /// If a user of this folder has deleted the path: the [`digest`] of the versions that it had.
+    /// If this device has deleted the path: the [`digest`] of the versions that it had.
     pub(crate) ended: Option<u64>,
 }
 

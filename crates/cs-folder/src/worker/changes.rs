@@ -6,7 +6,7 @@ use crate::disk::Vfs;
 use crate::folder::apply::{Applied, Placed};
 use crate::folder::download::Written;
 use crate::folder::messages::{Command, Concern, Event, Update};
-use crate::index::record::{Entry, digest};
+use crate::folder::own_deletions;
 use crate::values::{Content, FolderError, RelPath, VfsError};
 use crate::worker::{PATH_BYTES, Worker};
 
@@ -21,10 +21,8 @@ impl<F: Vfs> Worker<F> {
             return self.folder.remove_purged(&(update, entry), unix_ms, tell).map(drop);
         }
         self.together.release(&mut self.folder, &update.path);
-        if update.replaces.is_empty() && self.delete_again(&update)? {
-            self.edited(update.path, tell);
-            return Ok(());
-        }
+        own_deletions::repeat_if_lost(&mut self.folder, &update)?;
+        self.folder.own_deletions.expect(&update);
         self.folder.expect_access_of(&update);
         let Update { path, content, versions, replaces, renamed_to, is_untrusted, .. } = update;
         self.folder.programs.expect(&path, is_untrusted);
@@ -52,19 +50,6 @@ impl<F: Vfs> Worker<F> {
             }
         }
         Ok(())
-    }
-
-    /// Lets the next scan report a deletion again, if an update has the very versions that a user has deleted here. The
-    /// core has lost that deletion then. Returns whether it has.
-    fn delete_again(&mut self, Update { path, versions, .. }: &Update) -> Result<bool, FolderError> {
-        let folder = &mut self.folder;
-        let is_lost = folder.index.entry(path)?.is_some_and(|it| it.ended == Some(digest(versions)));
-        if is_lost {
-            folder.dirty.insert(path.clone());
-            folder.unsynced = true;
-            folder.index.put_entry(path, &Entry { pending: true, ..Entry::tombstone(versions.clone()) })?;
-        }
-        Ok(is_lost)
     }
 
     /// Carries out a [`Command::Doubt`].

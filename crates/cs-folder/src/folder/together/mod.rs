@@ -10,11 +10,11 @@ use std::collections::{BTreeMap, BTreeSet};
 pub use git_refs::packed_refs;
 
 use crate::disk::Vfs;
-use crate::folder::Folder;
 use crate::folder::apply::{Applied, Placed};
 use crate::folder::download::Fetch;
 use crate::folder::messages::{Event, Update};
 use crate::folder::place::{Found, Staged};
+use crate::folder::{Folder, own_deletions};
 use crate::ignore::edits::note_coming;
 use crate::values::{Content, FolderError, RelPath, VfsError, Why};
 
@@ -255,6 +255,7 @@ impl Together {
             if folder.withdrawn.is_replaceable(path) {
                 continue;
             }
+            own_deletions::repeat_if_lost(folder, update)?;
             let entry = folder.index.entry(path)?;
             let replaced = entry.as_ref().filter(|it| !it.content.same_bytes(&update.content));
             match folder.look(path, entry.as_ref(), update.content == Content::Dir, unix_ms)? {
@@ -336,6 +337,7 @@ impl Together {
             if is_file(update) {
                 self.release(folder, &path);
             }
+            folder.own_deletions.expect(update);
             folder.expect_access_of(update);
             folder.old.releases.expect_replaced(&path, replaces);
             let placed = match folder.apply(&path, &content, &versions, unix_ms)? {
