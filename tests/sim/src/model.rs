@@ -61,6 +61,8 @@ pub(crate) struct Model {
     pub(crate) salvaged: BTreeSet<usize>,
     /// The last file of each folder that was damaged just before its index was lost.
     pub(crate) unread_damage: BTreeMap<FolderId, String>,
+    /// The machines that were copied while their space had no other member.
+    pub(crate) backed_up_alone: BTreeSet<usize>,
     /// When the first guest was invited, and the saves that its directory did not have any more.
     before_guests: Option<(u64, BTreeSet<Mark>)>,
     /// The saved files that were in no folder and no conflict at the last rest, and have not been seen since.

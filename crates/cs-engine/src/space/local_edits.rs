@@ -399,14 +399,14 @@ fn set_damage_aside(space: &Space, cx: &mut Context, change: &mut LocalChange) {
     }
 }
 
-/// Does the same for a draft that was found without an index, since a peer may have returned its version by now.
+/// Does the same for a draft that was found without an index or with an old one, since a peer may have returned its version by now.
 pub(super) fn without_damage(
     space: &Space,
     cx: &mut Context,
     mut file: FileVersion,
     deps: &[OpId],
 ) -> FileVersion {
-    if deps.contains(&UNKNOWN_BASE) {
+    if deps.contains(&UNKNOWN_BASE) || space.files.has_older_index {
         let mut change = LocalChange { path: file.path.clone(), base: Vec::new(), content: file.content };
         set_damage_aside(space, cx, &mut change);
         file.content = change.content;

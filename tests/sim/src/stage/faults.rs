@@ -30,6 +30,10 @@ impl Stage {
             // Such a copy would need a salvage of its own.
             Action::BackUp { node } if world.machines[node % nodes].salvages => {}
             Action::BackUp { node } => {
+                let members = self.spaces.get(&0).and_then(|id| world.members().remove(id));
+                self.model
+                    .backed_up_alone
+                    .extend(members.is_none_or(|it| it.len() < 2).then_some(node % nodes));
                 // A copy without spaces would destroy a later member, and `Lose` does that with more care.
                 if !world.is_up(node % nodes) || !world.spaces(node % nodes).is_empty() {
                     self.backups.entry(node % nodes).or_default().insert(0, world.back_up(node % nodes));
@@ -105,6 +109,10 @@ impl Stage {
             moment.witnesses.entry(node).and_modify(|is_restored| *is_restored = true);
         }
         self.world.start_after(node, Duration::from_millis(down_ms));
+        // A device that knows neither the version of a file nor anybody to ask must take its damage for an edit.
+        if self.model.backed_up_alone.contains(&node) && self.model.unread_damage.contains_key(&(node, 0)) {
+            self.model.saves.values_mut().filter(|it| it.author == node).for_each(|it| it.is_damage = false);
+        }
         if is_whole {
             if age > 0 {
                 self.world.renumber(node);

@@ -66,8 +66,15 @@ impl Stage {
     /// Checks that git would run no program of another person that its user cannot have allowed.
     pub(super) fn observe_hooks(&self) -> Result<(), Violation> {
         for folder @ (node, _) in self.folders_with_programs() {
+            // An own device passes on what its user has allowed there, with the next edit of that file.
+            let own = self
+                .hooks
+                .allowed_at
+                .iter()
+                .filter(|(it, _)| **it == node || self.claims.are_linked(node, **it));
+            let allowed_at = own.map(|(_, stamp)| *stamp).max();
             let is_unasked = |number: u64| {
-                Some(&number) > self.hooks.allowed_at.get(&node)
+                Some(number) > allowed_at
                     && self.hooks.authors.get(&number).is_some_and(|it| !self.claims.are_linked(node, *it))
             };
             if let Some((path, _)) =

@@ -229,7 +229,8 @@ fn key_for(
     } else if !is_present(space, &id, &body) {
         return Some(NONE);
     }
-    let replacement = |outer| {
+    // `None` for a present version, and `false` while that is not certain.
+    let is_past = |outer: &Space| {
         let Body::File(file) = &body else { return None };
         // A deleted directory stays while it has files.
         let node = space.tree.node(&file.path).filter(|it| !it.is_dir() || it.on_disk.is_empty())?;
@@ -239,12 +240,15 @@ fn key_for(
         let is_sure = node.winner().is_some_and(|it| it.clock > head.clock)
             || !space.guest_share.hosts.contains(&head.author)
             || mirror::has_all_of(outer, &head.author);
-        Some((node, is_sure))
+        // The folder never applies the deletion of a file that it ignores.
+        let is_ignored = outer.files.leaves_out(&space.guest_share.place()?.outside(&file.path)?);
+        let is_final = node.is_settled() || node.is_gone() && is_ignored;
+        (is_final || node.is_gone()).then_some(is_final && is_sure)
     };
-    match outer.and_then(replacement) {
-        Some((node, true)) if node.is_settled() => Some(NONE),
-        Some((node, _)) if node.is_settled() || node.is_gone() => None,
-        _ => key(),
+    match outer.and_then(is_past) {
+        Some(true) => Some(NONE),
+        Some(false) => None,
+        None => key(),
     }
 }
 
