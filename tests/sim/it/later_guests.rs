@@ -394,17 +394,48 @@ fn world_with_unused_invitation(seed: u64) -> (World, String) {
 
 #[test]
 fn nor_one_that_a_host_still_has_which_returns_while_the_inviter_is_away() {
+    assert_returning_host_shows_nothing(|_| {});
+}
+
+#[test]
+fn nor_one_that_such_a_host_has_saved_again_with_the_same_bytes() {
+    assert_returning_host_shows_nothing(|world| put(world, 1, "p/deleted", b"first"));
+}
+
+#[test]
+fn nor_one_that_it_has_renamed_until_the_inviter_is_back() {
+    let (mut world, part) = world_with_returned_host(|world| {
+        let [from, to] = ["p/deleted", "p/renamed"];
+        world
+            .edit(1, "/d", &[from, to], |vfs| vfs.rename(&path(from), &path(to), Rename::NoReplace).unwrap());
+    });
+    assert_eq!(changes(&mut world, LATER, &part), ["new", "same"]);
+    let mut problems = world.spaces(1).into_iter().flat_map(|it| it.problems);
+    assert!(problems.any(|it| it.why.contains("may have deleted them before they came: renamed.")));
+    world.start_after(0, Duration::ZERO);
+    rest(&mut world);
+    assert_eq!(of_guest(&world, LATER, "renamed").as_deref(), Some("first"));
+}
+
+/// Returns a world in which n0 has deleted a file, has admitted a guest and has stopped. Then n1 has returned.
+fn world_with_returned_host(while_away: fn(&mut World)) -> (World, String) {
     let (mut world, part) = world_with_unused_invitation(29);
     world.kill(1);
     Device(&mut world, 0).remove("p/deleted");
     join(&mut world, LATER, None);
     world.kill(0);
+    while_away(&mut world);
     // The guest brings the deletion before the folder of the part has seen the file.
     world.slow_opening(1, Duration::from_secs(15));
     world.start_after(1, Duration::ZERO);
     world.run_for(Duration::from_secs(120)).unwrap();
     put(&mut world, 1, "p/new", b"present");
     world.run_for(Duration::from_secs(20)).unwrap();
+    (world, part)
+}
+
+fn assert_returning_host_shows_nothing(while_away: fn(&mut World)) {
+    let (mut world, part) = world_with_returned_host(while_away);
     assert_eq!(changes(&mut world, LATER, &part), ["new", "same"]);
     world.start_after(0, Duration::ZERO);
     rest(&mut world);

@@ -93,8 +93,10 @@ impl Stage {
         let Some(Ok(Response::Successor(done))) = self.world.call_now(node, Call::Succeed(asked)) else {
             return false;
         };
-        self.successors
-            .insert(space, Succession { root: node, code: done.code, without, may_be_lost: false });
+        // If damage takes all its successions, the root must name the device of an earlier one again.
+        let shut_out = without.or(self.successors.get(&space).and_then(|earlier| earlier.without));
+        let succession = Succession { root: node, code: done.code, without: shut_out, may_be_lost: false };
+        self.successors.insert(space, succession);
         without.into_iter().for_each(|who| self.note_gone(id, space, who));
         if !done.guests_left_behind.is_empty() {
             self.dismiss_guests_without_host();
@@ -135,7 +137,8 @@ impl Stage {
                 if self.successors[&space].may_be_lost && self.world.now() > end - LIMIT / 2 {
                     // After a salvage, it waits for a member, and all have stopped at the succession that it has lost.
                     self.world.ask_now(root, Request::TakeOver);
-                    self.world.ledger.has_dropped_era |= self.take_over(root, (space, &id), without);
+                    self.world.ledger.has_dropped_era |= self.take_over(root, (space, &id), without)
+                        || self.take_over(root, (space, &id), None);
                 }
                 self.world.run_for(Duration::from_secs(2))?;
             }

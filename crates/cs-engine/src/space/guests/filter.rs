@@ -67,9 +67,10 @@ pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event
     let admissions = has_changes.then(|| part.replica.members.admissions_without_past()).unwrap_or_default();
     let may_be_past = |path: &RelPath, content: &Content| {
         let outer = part.guest_share.place().and_then(|place| spaces.get(&place.outer));
-        outer.is_some_and(|outer| late::awaited_host(cx, (part, outer), &admissions, path).is_some())
-            && !part.tree.node(path).is_some_and(|node| node.shows(content))
+        let newest = part.tree.node(path).and_then(PathNode::winner);
+        !newest.is_some_and(|it| it.content.same_bytes(content) || it.content == *content)
             && !part.guest_share.filter.renamed.contains(path)
+            && outer.is_some_and(|outer| late::awaited_host(cx, (part, outer), &admissions, path).is_some())
     };
     let must_wait = |LocalChange { path, content, .. }: &mut LocalChange| {
         // A repository or database is shared whole.
@@ -98,7 +99,8 @@ pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event
             // Other content than the part had may be private.
             let is_unchanged = |it: &&Renamed| {
                 let mut held = it.versions.iter().filter_map(|id| part.replica.content_of(cx, id));
-                held.any(|content| content.same_data(&it.content)) && !is_damaged(&it.from)
+                let may_be_past = part.replica.members.has_readers_without_past() && !part.tree.has(&it.from);
+                held.any(|content| content.same_data(&it.content)) && !is_damaged(&it.from) && !may_be_past
             };
             renames.iter().filter(is_unchanged).map(|it| it.to.clone()).collect()
         }
@@ -236,7 +238,7 @@ pub(super) fn late_notice(cx: &Context, spaces: &Spaces, part: &Space) -> Option
     );
     Some(
         Condition::new(ConditionKind::Guests, text)
-            .with_remedy("Connect that device, or save them again to share them."),
+            .with_remedy("Connect that device, or revoke it if it is lost."),
     )
 }
 

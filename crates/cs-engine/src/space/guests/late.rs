@@ -10,8 +10,11 @@ use cs_identity::{NodeId, OpId};
 
 use crate::base::context::Context;
 use crate::files::groups::{is_seal, root_stated_by};
+use crate::files::tree::Head;
+use crate::files::versions::lineage;
 use crate::replica::Body;
 use crate::replica::body::deletes;
+use crate::replica::drafts::Edit;
 use crate::space::Space;
 use crate::space::guests::mirror::has_all_of;
 
@@ -48,10 +51,27 @@ pub(super) fn awaited_host(
 ) -> Option<NodeId> {
     let mut others = admissions.iter().filter(|(host, _)| part.guest_share.hosts.contains(host)).peekable();
     others.peek()?;
-    let node = outer.tree.node(&part.guest_share.place()?.outside(path)?)?;
-    let held_ms = outer.replica.latest(cx, &node.on_disk)? >> 16;
+    let there = part.guest_share.place()?.outside(path)?;
+    let (node, held) = (outer.tree.node(&there)?, outer.file_view().content_on_disk(cx, &there)?);
+    // A new name, time or mode does not make it a new file.
+    let is_same = |it: &Head| it.content.same_bytes(&held) || it.content == held;
+    let names =
+        [there].into_iter().chain(node.on_disk.iter().filter_map(|id| last_signed_name(cx, outer, *id)));
+    let versions = names.flat_map(|name| Vec::from_iter(lineage(cx, &outer.replica, &outer.tree, &name)));
+    let held_ms = versions.filter(is_same).map(|it| it.unix_ms()).min()?;
     let is_behind = |host| node.needs_change() || !has_all_of(outer, host);
     others.find(|(host, admitted_ms)| held_ms < **admitted_ms && is_behind(host)).map(|(host, _)| *host)
+}
+
+/// Returns the name that a file had before the drafts that lead to a version.
+fn last_signed_name(cx: &Context, space: &Space, version: OpId) -> Option<RelPath> {
+    let before = |id: &OpId| {
+        let draft = space.replica.drafts.get(id)?;
+        let Edit::File(file) = &draft.edit else { return None };
+        file.origin().map_or(draft.deps.first().copied(), |it| it.parents.first().copied())
+    };
+    let signed = std::iter::successors(Some(version), before).last()?;
+    Some(space.replica.stored_version(cx, &signed)?.path)
 }
 
 /// Returns the newest epoch that may seal an operation. `None` if that is the present one.
