@@ -431,3 +431,17 @@ fn a_synced_file_is_stale_once_a_private_one_or_an_edit_that_keeps_its_time_has_
     peer.scan().unwrap();
     assert_eq!(peer.folder().unwrap().stale.take_unreported(), ["plan", "tune"].map(path).into());
 }
+
+#[test]
+fn an_ignored_file_that_replaces_a_version_in_the_moment_of_its_placing_stays_private() {
+    let mut peer = Peer::on(0, MemVfs::with_traits(Traits::LINUX));
+    peer.vfs.put(&path(IGNORE_FILE), b".env");
+    assert_sends(&mut peer, &[], &[".env"]);
+    wait(&mut peer);
+    let (content, chunks) = file(b"theirs");
+    assert!(matches!(apply(&mut peer, "plan", &content, 9), Applied::Needs(_)));
+    give(&mut peer, &chunks);
+    peer.vfs.usurp(path("plan"), path(".env"));
+    assert_eq!(peer.flush().unwrap(), [(path("plan"), Placed::Edited)]);
+    assert_eq!(changes(&mut peer, Scope::All), []);
+}

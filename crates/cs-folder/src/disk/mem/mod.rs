@@ -74,6 +74,9 @@ pub(crate) struct State {
     /// Whether any file has a second name.
     has_links: bool,
     capacity: Option<u64>,
+    /// A user moves the second path over the first just after something was renamed to that, once.
+    #[cfg(test)]
+    usurper: Option<(RelPath, RelPath)>,
 }
 
 #[derive(Clone, Debug)]
@@ -529,7 +532,12 @@ impl Vfs for MemVfs {
         });
         if let Some((fault, aside)) = renamed {
             state.faults.remove(&fault);
-            state.perform(Op::Rename(to, aside, Rename::NoReplace));
+            state.perform(Op::Rename(to.clone(), aside, Rename::NoReplace));
+        }
+        #[cfg(test)]
+        if let Some((path, other)) = state.usurper.take_if(|(path, _)| *path == to) {
+            state.perform(Op::Remove(path.clone()));
+            state.perform(Op::Rename(other, path, Rename::NoReplace));
         }
         Ok(())
     }

@@ -57,6 +57,12 @@ impl MemVfs {
         state.is_user = false;
     }
 
+    /// Lets a user move `other` over `path` in the moment after the next rename to that.
+    #[cfg(test)]
+    pub(crate) fn usurp(&self, path: RelPath, other: RelPath) {
+        self.lock().usurper = Some((path, other));
+    }
+
     /// Creates a pipe, as a user.
     pub fn make_special(&self, path: &RelPath) {
         self.lock().perform(Op::Make { path: self.whole(path), kind: Kind::Special, target: Vec::new() });
