@@ -314,6 +314,9 @@ impl<F: Vfs> Worker<F> {
     }
 
     fn work(&mut self, unix_ms: u64, tell: &mut dyn FnMut(Event)) -> Result<bool, FolderError> {
+        for path in std::mem::take(&mut self.folder.interim.written) {
+            self.want_scan(Some(path));
+        }
         // A busy folder must also stay within its limit, so neither waits until it is idle.
         if std::mem::take(&mut self.has_flushed) {
             self.tell_kept(tell)?;

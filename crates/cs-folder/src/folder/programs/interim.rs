@@ -18,6 +18,8 @@ use crate::values::{FolderError, IndexError, RelPath, TMP, VfsError, own};
 pub(crate) struct Interim {
     /// The harmless part of each `config` that waits, until its repository has arrived.
     planned: BTreeMap<RelPath, String>,
+    /// The files that were just written. The core learns of them by the next scan.
+    pub(crate) written: Vec<RelPath>,
     /// The files that scans have left out.
     met: BTreeSet<RelPath>,
     /// Those for which the space has no other `config`, as in a copy of the repository. The next scan reports them.
@@ -42,7 +44,7 @@ impl Interim {
         for (path, text) in self.planned.extract_if(.., has_arrived) {
             if !is_synced(index, &path)? && vfs.stat(&path) == Err(VfsError::NotFound) {
                 // After a failure, the next start plans it again.
-                let _ = write(vfs, &path, text.as_bytes());
+                self.written.extend(write(vfs, &path, text.as_bytes()).ok().map(|()| path));
             }
         }
         Ok(())
