@@ -106,7 +106,8 @@ impl View<'_> {
         }
         // A version that this device has written since the folder opened, such as a merge, was never in the folder.
         if self.has_lost(&base) || base.is_empty() && files.is_rebuilding_index() {
-            let guess = self.before_lost(&change.path).filter(|it| it.unix_ms() < files.unindexed.since_ms);
+            let guess =
+                self.before_lost(&change.path, &base).filter(|it| it.unix_ms() < files.unindexed.since_ms);
             deps.extend(guess.map(|it| it.id));
         }
         deps.extend(self.repetitions_of(cx, &change.path, &base));
@@ -139,9 +140,11 @@ impl View<'_> {
     }
 
     /// Returns the version that a lost one has probably replaced: the only one of its path, if this device wrote it.
-    pub(crate) fn before_lost(&self, path: &RelPath) -> Option<&Head> {
+    /// A lost version that the folder has placed may have been in conflict with that.
+    pub(crate) fn before_lost(&self, path: &RelPath, lost: &[OpId]) -> Option<&Head> {
+        let was_placed = lost.iter().any(|id| self.replica.placed.contains(id));
         match self.tree.node(path)?.heads() {
-            [only] if only.author == self.replica.members.me => Some(only),
+            [only] if only.author == self.replica.members.me && !was_placed => Some(only),
             _ => None,
         }
     }
@@ -150,7 +153,7 @@ impl View<'_> {
     pub(crate) fn deps_of_draft(&self, draft: &Draft) -> Vec<OpId> {
         let mut deps = self.replica.drafts.resolve(&draft.deps);
         // Damage can also bring back a draft that was signed long ago.
-        let guess = self.before_lost(draft.path()).filter(|it| it.clock < draft.clock);
+        let guess = self.before_lost(draft.path(), &deps).filter(|it| it.clock < draft.clock);
         let guess = guess.filter(|it| !deps.contains(&it.id) && self.has_lost(&deps));
         deps.extend(guess.map(|it| it.id));
         deps

@@ -73,6 +73,8 @@ pub(crate) struct Replica {
     pub(crate) unread: Unread,
     /// Operations that are dated more than a day ahead. They do not count yet.
     pub(crate) early: BTreeSet<OpId>,
+    /// Versions that the log has lost, and that came to the folder from another device or a command.
+    pub(crate) placed: BTreeSet<OpId>,
     /// Operations up to this hybrid time count whatever the clock says, since a recovery has brought them.
     recovered_until: u64,
     /// Whether some operations wait for a lost statement.
@@ -102,6 +104,7 @@ impl Replica {
             sealed: Vec::new(),
             unread: Unread::default(),
             early: BTreeSet::new(),
+            placed: BTreeSet::new(),
             recovered_until: 0,
             is_unjudged: false,
             recent: Recent::default(),

@@ -93,6 +93,7 @@ impl Space {
                     return Ok(());
                 }
             }
+            Event::WasPlaced { versions } => self.replica.placed.extend(versions),
             Event::Outdated => self.files.has_older_index = true,
             Event::Replaced { dirs } => directory::note_replaced(cx, self, &dirs),
             Event::InnerMoved { to } => _ = self.files.moves.inner.insert(to, true),

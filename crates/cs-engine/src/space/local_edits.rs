@@ -116,7 +116,7 @@ impl Space {
         let base = if is_in_doubt && base.is_empty() { vec![UNKNOWN_BASE] } else { base };
         if self.file_view().has_lost(&base) && !self.may_sign(cx) {
             // The guess may be the other side of a conflict. A draft makes it only if no peer returns its base.
-            let guess = self.file_view().before_lost(&change.path).map(|it| it.id);
+            let guess = self.file_view().before_lost(&change.path, &base).map(|it| it.id);
             deps.retain(|id| Some(*id) != guess && !base.contains(id));
             deps.extend(&base);
         }

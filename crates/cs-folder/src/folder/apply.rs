@@ -585,7 +585,10 @@ impl<F: Vfs> Folder<F> {
         };
         let racy = is_racy(&stat, unix_ms);
         let (content, versions) = (staged.content.clone(), staged.versions.clone());
-        self.record(path, Entry { stat: Some(stat), content, racy, source, ..Entry::tombstone(versions) })
+        self.record(
+            path,
+            Entry { stat: Some(stat), content, racy, source, is_placed: true, ..Entry::tombstone(versions) },
+        )
     }
 
     /// Removes a hook or setting that was renamed away, although its successor waits. It is of another repository.

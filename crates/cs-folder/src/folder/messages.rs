@@ -318,6 +318,11 @@ pub enum Event {
     },
     /// The index is an older copy, so the folder may have more than [`Event::Holds`] has named.
     Outdated,
+    /// Comes with the answer to [`Command::ReportAccess`] if the folder has written that file, and no user.
+    WasPlaced {
+        /// The versions that it holds.
+        versions: Vec<OpId>,
+    },
     /// A user has removed directories, and others have got their names before a scan. No change shows that.
     Replaced {
         /// Their names, in order.

@@ -26,6 +26,8 @@ pub(crate) struct Entry {
     pub(crate) source: Option<u64>,
     /// Whether a user changed its read permissions, and that is not confirmed yet.
     pub(crate) is_chosen: bool,
+    /// Whether the folder has written this file, and no user.
+    pub(crate) is_placed: bool,
     /// If this device has deleted the path: the [`digest`] of the versions that it had.
     pub(crate) ended: Option<u64>,
 }
@@ -47,6 +49,7 @@ impl Entry {
             racy: false,
             source: None,
             is_chosen: false,
+            is_placed: false,
             ended: None,
         }
     }
@@ -92,7 +95,8 @@ impl Entry {
 
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
         let mut out = Vec::with_capacity(256);
-        out.push(u8::from(self.pending) | u8::from(self.racy) << 1 | u8::from(self.is_chosen) << 2);
+        let flags = [self.pending, self.racy, self.is_chosen, self.is_placed];
+        out.push(flags.iter().rfold(0, |bits, flag| bits << 1 | u8::from(*flag)));
         // A deleted path is no source, so both numbers have one place.
         let number = if self.is_present() { self.source } else { self.ended };
         put_varint(&mut out, number.map_or(0, |number| number + 1));
@@ -109,12 +113,12 @@ impl Entry {
         let stat = take_stat(input)?;
         let versions = take_versions(input)?;
         let content = Content::decode(input)?;
-        if flags > 7 || !input.is_empty() {
+        if flags > 15 || !input.is_empty() {
             return Err(DecodeError::Tag);
         }
-        let (pending, racy, is_chosen) = (flags & 1 != 0, flags & 2 != 0, flags & 4 != 0);
+        let [pending, racy, is_chosen, is_placed] = [1, 2, 4, 8].map(|bit| flags & bit != 0);
         let (source, ended) = if content == Content::Deleted { (None, number) } else { (number, None) };
-        Ok(Self { stat, content, versions, pending, racy, source, is_chosen, ended })
+        Ok(Self { stat, content, versions, pending, racy, source, is_chosen, is_placed, ended })
     }
 }
 

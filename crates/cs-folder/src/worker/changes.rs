@@ -52,6 +52,18 @@ impl<F: Vfs> Worker<F> {
         Ok(())
     }
 
+    /// Carries out a [`Command::ReportAccess`].
+    pub(super) fn report_access(
+        &mut self,
+        path: &RelPath,
+        tell: &mut dyn FnMut(Event),
+    ) -> Result<(), FolderError> {
+        if let Some(placed) = self.folder.index.entry(path)?.filter(|entry| entry.is_placed) {
+            tell(Event::WasPlaced { versions: placed.versions });
+        }
+        self.folder.choose_access(path)
+    }
+
     /// Carries out a [`Command::Doubt`].
     pub(super) fn doubt(
         &mut self,

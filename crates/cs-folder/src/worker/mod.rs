@@ -477,7 +477,7 @@ impl<F: Vfs> Worker<F> {
             }
             Command::Allow { path } => self.allow(path, tell)?,
             Command::KeepPrivate { path } => self.keep_private(path),
-            Command::ReportAccess { path } => self.folder.choose_access(&path)?,
+            Command::ReportAccess { path } => self.report_access(&path, tell)?,
             Command::Mend { path } => self.mend(path)?,
             Command::Suspect { path } => {
                 self.folder.suspect(path)?;

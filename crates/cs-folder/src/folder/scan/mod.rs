@@ -651,12 +651,11 @@ impl<F: Vfs> Folder<F> {
             entry = Entry {
                 stat: Some(stat),
                 content,
-                versions,
                 pending: true,
                 racy,
                 source,
                 is_chosen,
-                ended: None,
+                ..Entry::tombstone(versions)
             };
         }
         self.index.put_entry(path, &entry)?;
