@@ -399,7 +399,7 @@ fn set_damage_aside(space: &Space, cx: &mut Context, change: &mut LocalChange) {
     }
 }
 
-/// Does the same for a draft that was found without an index or with an old one, since a peer may have returned its version by now.
+/// Does the same for a draft that was found without a current index, since a peer may have returned its version by now.
 pub(super) fn without_damage(
     space: &Space,
     cx: &mut Context,
