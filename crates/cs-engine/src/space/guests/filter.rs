@@ -64,7 +64,8 @@ pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event
     let is_damaged = |path: &RelPath| is_damaged_outside(spaces, part, path);
     let has_changes =
         matches!(event, Event::Changed { .. }) && part.replica.members.has_readers_without_past();
-    let admissions = has_changes.then(|| part.replica.members.admissions_without_past()).unwrap_or_default();
+    let admissions =
+        if has_changes { part.replica.members.admissions_without_past() } else { BTreeMap::new() };
     let may_be_past = |path: &RelPath, content: &Content| {
         let outer = part.guest_share.place().and_then(|place| spaces.get(&place.outer));
         let newest = part.tree.node(path).and_then(PathNode::winner);
