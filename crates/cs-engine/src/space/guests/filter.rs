@@ -284,6 +284,13 @@ pub(super) fn pass_on(cx: &mut Context, part: &mut Space, others: &mut Spaces) {
     outdated::supersede(cx, part, outer);
     outdated::delete_twins(cx, part, outer);
     part.files.paths.left_to_outer = part.guest_share.stands_by().then(|| mirror::done_by_outer(part, outer));
+    for path in part.files.concerned(&[Concern::Interim]) {
+        // The outer space has made a version of that file.
+        let there = part.guest_share.place().and_then(|place| outer.tree.node(&place.outside(path)?));
+        if there.is_some_and(|node| node.is_settled() && !node.is_gone()) {
+            part.files.send(cx, Instruction::allow(path.clone()));
+        }
+    }
     for path in part.files.concerned(&[Concern::Private]) {
         if is_in_outer(others, part) && is_shared(others, part, path) {
             part.files.send(cx, Instruction::allow(path.clone()));
