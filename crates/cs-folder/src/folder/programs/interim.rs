@@ -12,7 +12,7 @@ use crate::folder::Folder;
 use crate::folder::programs::CONFIG_MAX;
 use crate::folder::programs::config::harmless_git_settings;
 use crate::index::Index;
-use crate::values::{FolderError, IndexError, RelPath, TMP, VfsError, own};
+use crate::values::{FolderError, IndexError, RelPath, Stat, TMP, VfsError, own};
 
 #[derive(Debug, Default)]
 pub(crate) struct Interim {
@@ -38,10 +38,7 @@ impl Interim {
 
     /// Writes the planned files whose repositories have arrived. No file is replaced.
     pub(crate) fn place(&mut self, vfs: &impl Vfs, index: &mut Index) -> Result<(), IndexError> {
-        let has_arrived = |config: &RelPath, _: &mut String| {
-            RelPath::under(config.parent().as_ref(), b"HEAD").is_ok_and(|head| vfs.stat(&head).is_ok())
-        };
-        for (path, text) in self.planned.extract_if(.., has_arrived) {
+        for (path, text) in self.planned.extract_if(.., |config, _| stat_head(vfs, config).is_ok()) {
             if !is_synced(index, &path)? && vfs.stat(&path) == Err(VfsError::NotFound) {
                 // After a failure, the next start plans it again.
                 self.written.extend(write(vfs, &path, text.as_bytes()).ok().map(|()| path));
@@ -62,14 +59,16 @@ impl Interim {
         Ok(skips)
     }
 
-    /// Returns the interim files that scans have left out, and that are still there.
+    /// Returns the interim files that scans have left out, and that are still there. Removes those whose repository has
+    /// gone, since other files may keep its directory.
     pub(crate) fn paths(
         &mut self,
         vfs: &impl Vfs,
         index: &mut Index,
     ) -> Result<&BTreeSet<RelPath>, IndexError> {
         for path in self.met.clone() {
-            if !is_interim(vfs, index, &path)? {
+            let has_gone = || stat_head(vfs, &path) == Err(VfsError::NotFound);
+            if !is_interim(vfs, index, &path)? || has_gone() && vfs.remove_file(&path).is_ok() {
                 self.met.remove(&path);
             }
         }
@@ -100,6 +99,10 @@ pub(crate) fn is_interim(vfs: &impl Vfs, index: &mut Index, path: &RelPath) -> R
     Ok(path.name() == b"config"
         && !is_synced(index, path)?
         && read_whole(vfs, path, CONFIG_MAX).is_some_and(|file| is_as_written(&file)))
+}
+
+fn stat_head(vfs: &impl Vfs, config: &RelPath) -> Result<Stat, VfsError> {
+    vfs.stat(&RelPath::under(config.parent().as_ref(), b"HEAD").map_err(|_| VfsError::Io)?)
 }
 
 fn is_synced(index: &mut Index, path: &RelPath) -> Result<bool, IndexError> {
