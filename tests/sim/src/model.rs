@@ -63,6 +63,8 @@ pub(crate) struct Model {
     pub(crate) unread_damage: BTreeMap<FolderId, String>,
     /// The machines that were copied while their space had no other member.
     pub(crate) backed_up_alone: BTreeSet<usize>,
+    /// The bytes that damage has made of ignore files, which have no marks.
+    pub(crate) damaged_rules: BTreeSet<Vec<u8>>,
     /// When the first guest was invited, and the saves that its directory did not have any more.
     before_guests: Option<(u64, BTreeSet<Mark>)>,
     /// The saved files that were in no folder and no conflict at the last rest, and have not been seen since.

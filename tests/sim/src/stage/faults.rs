@@ -183,6 +183,7 @@ impl Stage {
         for mark in damaged {
             self.model.saves.entry(mark).and_modify(|save| save.is_damage = true);
         }
+        self.model.damaged_rules.extend(vfs.get(&path(name)).filter(|_| name == IGNORE_FILE));
         self.world.ledger.damages += 1;
         Ok(true)
     }

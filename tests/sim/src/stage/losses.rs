@@ -335,6 +335,7 @@ impl Stage {
         let files = files.filter(|(path, bytes)| {
             !bytes.is_empty() && !is_document(path) && !(is_interim(bytes) && is_waiting(path))
         });
+        let files = files.filter(|(_, bytes)| !self.model.damaged_rules.contains(bytes));
         all.extend(files.map(|(path, bytes)| (path, Possession::Bytes(bytes))));
         all.retain(|(path, _)| !self.is_purged(path) && !self.world.ledger.may_differ(path));
         all
