@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use cs_folder::Content;
+use cs_folder::{Content, IGNORE_FILE};
 use cs_proto::api::{
     Call, CheckQuery, CopiesQuery, RecoverWith, Reply, Request, Response, Safety, Space, SpaceState,
     WithheldAction,
@@ -335,7 +335,6 @@ impl Stage {
         let files = files.filter(|(path, bytes)| {
             !bytes.is_empty() && !is_document(path) && !(is_interim(bytes) && is_waiting(path))
         });
-        let files = files.filter(|(_, bytes)| !self.model.damaged_rules.contains(bytes));
         all.extend(files.map(|(path, bytes)| (path, Possession::Bytes(bytes))));
         all.retain(|(path, _)| !self.is_purged(path) && !self.world.ledger.may_differ(path));
         all
@@ -356,9 +355,11 @@ impl Stage {
         damage.retain(|_, save| save.is_damage && save.author == node);
         let mut versions = Vec::new();
         for entry in log {
-            if damage.values().any(|save| save.paths.contains(&entry.path)) {
+            if entry.path == IGNORE_FILE || damage.values().any(|save| save.paths.contains(&entry.path)) {
                 let bytes = self.world.cat(node, id, &entry.path, &entry.id)?.unwrap_or_default();
-                if marks(&bytes).iter().any(|mark| damage.contains_key(mark)) {
+                if self.model.damaged_rules.contains(&bytes)
+                    || marks(&bytes).iter().any(|mark| damage.contains_key(mark))
+                {
                     continue;
                 }
             }
