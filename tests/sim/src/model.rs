@@ -77,8 +77,6 @@ pub(crate) struct Model {
     pub(crate) lived_on: BTreeSet<(usize, String)>,
     /// Those that a restored disk has under their old names, until cosync has renamed them again.
     pub(crate) unvacated: BTreeSet<(usize, String)>,
-    /// The devices on which a rename of that directory has counted as a copy.
-    pub(crate) guest_dir_copiers: BTreeSet<usize>,
     /// Whether a user has deleted that directory, or given one of its names to another.
     pub(crate) may_have_lost_guest_dir: bool,
     /// The machines on which a user has changed a directory that may have been ignored.

@@ -174,11 +174,7 @@ impl Stage {
             let moved = moved.into_iter().filter(|(file, _)| is_within(file.as_bytes(), to.as_bytes()));
             self.model.parted_commits.extend(moved.map(|(_, number)| number));
             let life = self.world.machines[folder.0].life;
-            let is_copy = self.model.unscanned_copies.contains(&(folder.0, life));
-            self.model
-                .guest_dir_copiers
-                .extend((is_copy && guest_dir_of(from) == Some(from)).then_some(folder.0));
-            if guest_dir_of(from) == Some(from) && !is_copy {
+            if guest_dir_of(from) == Some(from) && !self.model.unscanned_copies.contains(&(folder.0, life)) {
                 let is_second = self.model.vacated.iter().any(|(node, dir)| *node != folder.0 && dir == from);
                 // A device without the history may have no version of the directory that it could rename.
                 let is_late = self.world.ledger.late.iter().any(|(_, node)| *node == folder.0);

@@ -123,8 +123,6 @@ impl Stage {
         // The index knows no inode of a copied folder, and so no rename.
         let is_copy = self.model.unscanned_copies.iter().any(|(copied, _)| *copied == node);
         self.model.may_have_lost_guest_dir |= is_copy && !self.model.vacated.is_empty();
-        // An older index sees the rename after all, which then merges that directory with its copy.
-        self.model.may_have_lost_guest_dir |= !is_whole && self.model.guest_dir_copiers.contains(&node);
         // On a disk from before a rename, the directory of guests has its old name again.
         let vfs = self.world.directory(node, &dir(0)).filter(|_| is_whole);
         let is_back = |name: &str| vfs.is_some_and(|vfs| vfs.stat(&path(&format!("{name}/.cosync"))).is_ok());
