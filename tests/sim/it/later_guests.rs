@@ -44,8 +44,8 @@ fn join(world: &mut World, node: usize, history: Option<bool>) -> String {
     invited.space
 }
 
-fn rename(world: &mut World, from: &str, to: &str) {
-    world.edit(0, "/d", &[from, to], |vfs| vfs.rename(&path(from), &path(to), Rename::NoReplace).unwrap());
+fn rename(world: &mut World, node: usize, from: &str, to: &str) {
+    world.edit(node, "/d", &[from, to], |vfs| vfs.rename(&path(from), &path(to), Rename::NoReplace).unwrap());
 }
 
 fn rest(world: &mut World) {
@@ -404,11 +404,7 @@ fn nor_one_that_such_a_host_has_saved_again_with_the_same_bytes() {
 
 #[test]
 fn nor_one_that_it_has_renamed_until_the_inviter_is_back() {
-    let (mut world, part) = world_with_returned_host(|world| {
-        let [from, to] = ["p/deleted", "p/renamed"];
-        world
-            .edit(1, "/d", &[from, to], |vfs| vfs.rename(&path(from), &path(to), Rename::NoReplace).unwrap());
-    });
+    let (mut world, part) = world_with_returned_host(|world| rename(world, 1, "p/deleted", "p/renamed"));
     assert_eq!(changes(&mut world, LATER, &part), ["new", "same"]);
     let mut problems = world.spaces(1).into_iter().flat_map(|it| it.problems);
     assert!(problems.any(|it| it.why.contains("may have deleted them before they came: renamed.")));
@@ -588,7 +584,7 @@ fn a_later_guest_with_an_old_copy_brings_nothing_back() {
     });
     ["p/deleted", "p/dir"].into_iter().for_each(|name| Device(&mut world, 0).remove(name));
     put(&mut world, 0, "p/edited", b"second");
-    rename(&mut world, "p/renamed", "p/moved");
+    rename(&mut world, 0, "p/renamed", "p/moved");
     Device(&mut world, 0).commit(2);
     rest(&mut world);
     join(&mut world, LATER, None);
@@ -606,7 +602,7 @@ fn a_rewind_by_a_later_guest_removes_no_file_that_had_another_name() {
     let (mut world, part) = world(8, &["old"]);
     let then = world.unix_ms(0);
     world.run_for(Duration::from_secs(5)).unwrap();
-    rename(&mut world, "p/old", "p/new");
+    rename(&mut world, 0, "p/old", "p/new");
     rest(&mut world);
     join(&mut world, LATER, None);
     let preview = world.preview(LATER, Some(part), then).unwrap().unwrap();

@@ -252,7 +252,7 @@ impl<F: Vfs> Folder<F> {
                 if self.damage.is_lost(&entry.content) { Concern::Damaged } else { Concern::Altered },
             );
         }
-        let interim = self.interim.paths(&self.vfs, &mut self.index)?;
+        let interim = self.interim.review(&self.vfs, &mut self.index)?;
         all.extend(interim.iter().map(|path| (path.clone(), Concern::Interim)));
         all.extend(self.private_paths().map(|path| (path.clone(), Concern::Private)));
         Ok(all)

@@ -30,8 +30,10 @@ impl Members {
 
     /// Returns the managers that have admitted such readers, each with when it last did, in Unix milliseconds.
     pub(crate) fn admissions_without_past(&self) -> BTreeMap<NodeId, u64> {
-        let marks = self.graph.extensions(GETS_PRESENT, Rights::MANAGE);
-        marks.filter(|_| self.has_readers_without_past()).map(|mark| (mark.author, mark.unix_ms)).collect()
+        if !self.has_readers_without_past() {
+            return BTreeMap::new();
+        }
+        self.graph.extensions(GETS_PRESENT, Rights::MANAGE).map(|mark| (mark.author, mark.unix_ms)).collect()
     }
 
     /// Whether a manager has declared that the space is for guests.

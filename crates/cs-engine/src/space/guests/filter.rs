@@ -3,6 +3,7 @@
 //! A part has a folder of its own, which cannot know what the outer folder keeps private. So a new path or
 //! content of the part waits until the outer space has it.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use cs_folder::{Concern, Content, Event, LocalChange, RelPath, Renamed};
@@ -62,14 +63,11 @@ pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event
     mirror::pass_on_deletion(cx, spaces, id, event);
     let part = &spaces[&id];
     let is_damaged = |path: &RelPath| is_damaged_outside(spaces, part, path);
-    let has_changes =
-        matches!(event, Event::Changed { .. }) && part.replica.members.has_readers_without_past();
-    let admissions =
-        if has_changes { part.replica.members.admissions_without_past() } else { BTreeMap::new() };
+    let admissions = LazyCell::new(|| part.replica.members.admissions_without_past());
     let may_be_past = |path: &RelPath, content: &Content| {
         let outer = part.guest_share.place().and_then(|place| spaces.get(&place.outer));
         let newest = part.tree.node(path).and_then(PathNode::winner);
-        !newest.is_some_and(|it| it.content.same_bytes(content) || it.content == *content)
+        !newest.is_some_and(|it| late::is_same_file(&it.content, content))
             && !part.guest_share.filter.renamed.contains(path)
             && outer.is_some_and(|outer| late::awaited_host(cx, (part, outer), &admissions, path).is_some())
     };

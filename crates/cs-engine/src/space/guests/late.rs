@@ -10,7 +10,6 @@ use cs_identity::{NodeId, OpId};
 
 use crate::base::context::Context;
 use crate::files::groups::{is_seal, root_stated_by};
-use crate::files::tree::Head;
 use crate::files::versions::lineage;
 use crate::replica::Body;
 use crate::replica::body::deletes;
@@ -53,14 +52,17 @@ pub(super) fn awaited_host(
     others.peek()?;
     let there = part.guest_share.place()?.outside(path)?;
     let (node, held) = (outer.tree.node(&there)?, outer.file_view().content_on_disk(cx, &there)?);
-    // A new name, time or mode does not make it a new file.
-    let is_same = |it: &Head| it.content.same_bytes(&held) || it.content == held;
     let names =
         [there].into_iter().chain(node.on_disk.iter().filter_map(|id| last_signed_name(cx, outer, *id)));
     let versions = names.flat_map(|name| Vec::from_iter(lineage(cx, &outer.replica, &outer.tree, &name)));
-    let held_ms = versions.filter(is_same).map(|it| it.unix_ms()).min()?;
+    let held_ms = versions.filter(|it| is_same_file(&it.content, &held)).map(|it| it.unix_ms()).min()?;
     let is_behind = |host| node.needs_change() || !has_all_of(outer, host);
     others.find(|(host, admitted_ms)| held_ms < **admitted_ms && is_behind(host)).map(|(host, _)| *host)
+}
+
+/// Whether two contents show a guest the same. A new time or mode does not make a new file.
+pub(super) fn is_same_file(one: &Content, other: &Content) -> bool {
+    one.same_bytes(other) || one == other
 }
 
 /// Returns the name that a file had before the drafts that lead to a version.

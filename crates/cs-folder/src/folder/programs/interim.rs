@@ -61,7 +61,7 @@ impl Interim {
 
     /// Returns the interim files that scans have left out, and that are still there. Removes those whose repository has
     /// gone, since other files may keep its directory.
-    pub(crate) fn paths(
+    pub(crate) fn review(
         &mut self,
         vfs: &impl Vfs,
         index: &mut Index,
