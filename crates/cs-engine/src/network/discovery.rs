@@ -26,7 +26,7 @@ use crate::network::dialling::Known;
 use crate::network::hubs::{self, Hubs};
 use crate::network::naming::{NETWORK, Naming};
 use crate::network::public_hubs::PublicHubs;
-use crate::network::redialling::{Attempts, Budget};
+use crate::network::redialling::{Attempts, Budget, Returns};
 use crate::network::visits::Visits;
 
 /// A new member of a space is sought only after this time. It dials all members itself.
@@ -113,6 +113,7 @@ pub(crate) struct Discovery {
     /// Whether all absent peers are about to be dialled again. The node takes this flag.
     pub(crate) is_back: bool,
     pub(super) budget: Budget,
+    returns: Returns,
     visits: Visits,
 }
 
@@ -165,6 +166,7 @@ impl Discovery {
             renewals: BTreeMap::new(),
             save_at: cx.now + SAVE_INTERVAL,
             budget: Budget::default(),
+            returns: Returns::default(),
             is_back: false,
         };
         discovery.sign_config(cx);
@@ -351,8 +353,7 @@ impl Discovery {
     pub(crate) fn connected(&mut self, cx: &mut Context, peer: NodeId, addr: SocketAddr) {
         self.connected.insert(peer);
         let known = self.known.entry(peer).or_default();
-        // An absent peer that has not dialled first was cut off from this node, and others may have been too.
-        let was_cut_off = known.dialling && known.attempts.is_absent();
+        let was_cut_off = known.attempts.is_absent() && self.returns.ends_a_cut(cx.now, known.dialling);
         (known.dialling, known.is_knocked, known.attempts, known.look_wait) = Default::default();
         known.last_addr = Some(addr);
         if let Some((since, _)) = known.lost.take().filter(|(_, lost)| !lost.contains(&addr)) {

@@ -21,6 +21,22 @@ const AFTER_ATTEMPT: [Duration; 2] = [Duration::from_secs(20), ABSENT];
 /// The same for the next attempt that is a dial.
 const AFTER_DIAL: [Duration; 2] = [Duration::from_secs(10 * 60), Duration::from_secs(3600)];
 
+/// Absent peers that are back within this time of each other have hardly started by chance.
+const TOGETHER: Duration = Duration::from_secs(10);
+
+/// When an absent peer was last connected again.
+#[derive(Debug, Default)]
+pub(super) struct Returns(Option<Duration>);
+
+impl Returns {
+    /// Notes that an absent peer is back. Returns whether it was only cut off from this node, as others may have
+    /// been. One that has just started dials first, and comes alone.
+    pub(super) fn ends_a_cut(&mut self, now: Duration, was_dialled: bool) -> bool {
+        let has_company = self.0.replace(now).is_some_and(|last| now < last + TOGETHER);
+        was_dialled || has_company
+    }
+}
+
 /// When the next attempt for an absent peer may be made.
 #[derive(Debug, Default)]
 pub(super) struct Budget {
