@@ -275,11 +275,14 @@ impl State {
 
     fn stat_of(&self, number: u64, inode: &Inode) -> Stat {
         let is_dir = inode.kind == Kind::Dir;
+        let mtime_ns = self.traits.rounded(inode.mtime_ns);
+        // A write gives a file two equal times. Otherwise it would look renamed.
+        let ctime_ns = if inode.ctime_ns == inode.mtime_ns { mtime_ns } else { inode.ctime_ns };
         Stat {
             kind: inode.kind,
             size: if inode.kind == Kind::File { inode.data.len() as u64 } else { 0 },
-            mtime_ns: if is_dir { 0 } else { self.traits.rounded(inode.mtime_ns) },
-            ctime_ns: if is_dir { 0 } else { inode.ctime_ns },
+            mtime_ns: if is_dir { 0 } else { mtime_ns },
+            ctime_ns: if is_dir { 0 } else { ctime_ns },
             inode: number,
             foreign: false,
             mode: if self.traits.has_modes { inode.mode } else { 0 },
