@@ -133,3 +133,22 @@ fn a_device_that_joins_by_an_invitation_which_a_revocation_has_ended_gets_nothin
     world.run_for(WHILE).unwrap();
     assert!(file(&world, late, "secret").is_some(), "a new invitation admits it");
 }
+
+/// NODE-150. The inviter never comes back, so the newcomer must show its grant before it can be told.
+#[test]
+fn a_device_whose_inviter_was_being_revoked_learns_that_it_has_no_access() {
+    let (mut world, _) = world_of(7, &[Access::Manage]);
+    let newcomer = world.add_machine();
+    world.run_for(WHILE).unwrap();
+    world.kill(0);
+    let ticket = invite(&mut world, 1, Access::Write).invitation;
+    world.ask(newcomer, Request::Join { ticket, folder: Some("/d".into()), limit_s: None }).unwrap().unwrap();
+    world.run_for(WHILE).unwrap();
+    [1, newcomer].into_iter().for_each(|node| world.kill(node));
+    world.start_after(0, Duration::ZERO);
+    world.run_for(WHILE).unwrap();
+    world.ask(0, Request::Revoke { space: None, node: world.id(1).to_string() }).unwrap().unwrap();
+    world.start_after(newcomer, Duration::ZERO);
+    world.run_for(WHILE).unwrap();
+    assert_eq!(world.spaces(newcomer)[0].access, "none");
+}

@@ -91,6 +91,8 @@ pub(crate) struct Model {
     pub(crate) deletions: usize,
     /// Whether a machine was invited since the last rest.
     pub(crate) has_newcomer: bool,
+    /// The guests that were invited since the last rest, each with its inviter.
+    pub(crate) new_guests: BTreeMap<usize, usize>,
     /// The machines whose indexes were lost or restored since the last rest.
     pub(crate) without_index: BTreeSet<usize>,
     /// The commits that users have deleted, and those whose working files they have renamed without them.

@@ -1,5 +1,7 @@
 //! Signs and takes control statements, and updates everything that depends on them.
 
+use std::collections::BTreeSet;
+
 use std::time::Duration;
 
 use cs_identity::control::{Action, Draft, Statement};
@@ -27,7 +29,7 @@ impl Space {
     /// statement does not stop the good ones. What depends on them is updated once for all, since
     /// that may read the whole history.
     pub(crate) fn take_statements(&mut self, cx: &mut Context, all: &[ByteVec]) -> (bool, Result<(), Fault>) {
-        let before = self.replica.members.graph.len();
+        let (before, were_void) = (self.replica.members.graph.len(), self.void_peers());
         let insert = |bytes: &ByteVec| {
             let Some(signed) = self.replica.verify_statement(bytes)? else { return Ok(()) };
             if self.replica.members.is_own(&signed.author) {
@@ -36,7 +38,15 @@ impl Space {
             self.replica.members.insert(signed)
         };
         let fault = all.iter().map(insert).fold(Ok(()), Result::and);
+        // Only now may it be known that a peer was admitted by a device that was being revoked.
+        for peer in self.void_peers().difference(&were_void) {
+            credentials::tell_revoked(cx, &self.replica, &self.links, *peer);
+        }
         (self.replica.members.graph.len() > before, self.absorb_statements(cx, before).and(fault))
+    }
+
+    fn void_peers(&self) -> BTreeSet<NodeId> {
+        self.links.keys().copied().filter(|peer| self.replica.members.has_void_grant(peer)).collect()
     }
 
     /// Signs a control statement with this device's key, applies it, and sends it to peers.

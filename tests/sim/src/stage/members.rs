@@ -82,6 +82,7 @@ impl Stage {
                 self.model.note_guests(self.world.unix_ms(inviter));
                 let past = &self.model.past | &self.just_deleted(inviter);
                 self.model.past_of_guests.entry(node).or_insert(past);
+                self.model.new_guests.insert(node, inviter);
                 let (path, access) = (Some(path), Access::Write);
                 Request::InviteWith(InviteWith { space, path, access, expires_s, ..InviteWith::default() })
             }
@@ -148,6 +149,20 @@ impl Stage {
             self.backups.remove(&node);
         }
         done
+    }
+
+    /// Gives up the guests whom a device has admitted while it was being revoked. They must know that themselves.
+    pub(super) fn give_up_void_guests(&mut self) -> bool {
+        let Some(part) = self.spaces.get(&GUEST_SPACE).cloned() else { return false };
+        let mut has_any = false;
+        for (guest, inviter) in self.model.new_guests.clone() {
+            let is_told = self.world.spaces(guest).iter().any(|it| it.id == part && it.access == "none");
+            if is_told && self.is_member(guest, GUEST_SPACE) && !self.is_member(inviter, 0) {
+                self.note_gone(&part, GUEST_SPACE, guest);
+                has_any = true;
+            }
+        }
+        has_any
     }
 
     /// Handles the answers that have arrived.

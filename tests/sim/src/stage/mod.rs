@@ -363,6 +363,7 @@ impl Stage {
                     || self.repeat_recoveries()?
                     || self.replace_damaged_files()
                     || self.release_untraced()
+                    || self.give_up_void_guests()
                     || self.take_over_for_guests()?
                     || self.decline_lost_successions()
                     || self.mend_folders()?
@@ -384,6 +385,7 @@ impl Stage {
         self.model.unread_damage.clear();
         self.model.edited_texts.clear();
         self.model.new_names.clear();
+        self.model.new_guests.clear();
         self.check_at_rest().map(|()| took)
     }
 

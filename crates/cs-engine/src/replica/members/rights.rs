@@ -123,6 +123,13 @@ impl Members {
         !self.is_member(who) && !self.unrevoked_grants_of(who).is_empty()
     }
 
+    /// Returns the grants of a device that no revocation names, and those from which they were passed on.
+    pub(crate) fn chains_of(&self, who: &NodeId) -> BTreeSet<OpId> {
+        let parent = |grant: &OpId| self.graph.get(grant)?.action.as_grant()?.parent;
+        let chain = |grant: OpId| std::iter::successors(Some(grant), parent);
+        self.unrevoked_grants_of(who).into_iter().flat_map(chain).collect()
+    }
+
     /// Whether a former member has lost all its grants by revocations.
     pub(crate) fn is_revoked(&self, who: &NodeId) -> bool {
         !self.is_member(who) && self.ever_had(who, Rights::RELAY) && !self.has_void_grant(who)

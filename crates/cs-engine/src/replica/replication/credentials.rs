@@ -62,13 +62,13 @@ pub(crate) fn tell_revoked(cx: &mut Context, replica: &Replica, links: &Links, w
         let grant = replica.members.graph.get(grant).and_then(|s| s.action.as_grant());
         grant.is_some_and(|g| g.holder == who)
     };
-    let cuts = replica
-        .members
-        .graph
-        .statements()
-        .filter(|s| matches!(&s.action, Action::Cut { grant, .. } if is_theirs(grant)));
-    let forks =
-        if replica.members.has_void_grant(&who) { replica.members.proof_of_forks() } else { Vec::new() };
+    let (chains, forks) = match replica.members.has_void_grant(&who) {
+        true => (replica.members.chains_of(&who), replica.members.proof_of_forks()),
+        false => Default::default(),
+    };
+    let cuts = replica.members.graph.statements().filter(
+        |s| matches!(&s.action, Action::Cut { grant, .. } if is_theirs(grant) || chains.contains(grant)),
+    );
     for credentials in in_parts(cuts.chain(forks)) {
         send_open(cx, replica, links, who, credentials);
     }
