@@ -454,6 +454,15 @@ fn the_restore_of_a_directory_leaves_out_what_was_deleted_after_the_invitation_a
 }
 
 #[test]
+fn a_restore_that_has_only_such_files_says_why_nothing_comes_back() {
+    let (mut world, _) = world_with_past(31);
+    join(&mut world, LATER, None);
+    let restore = Request::Restore { space: Some("d".into()), path: "p".into(), version: None };
+    let refusal = world.ask(0, restore).unwrap().unwrap_err();
+    assert!(refusal.message.contains("deleted before its guests came"), "{refusal:?}");
+}
+
+#[test]
 fn a_deleted_file_of_a_guest_does_not_come_back_with_a_host_that_had_passed_it_on_too() {
     let (mut world, part) = world(27, &["same"]);
     let (other, member) = (add_host(&mut world), add_member(&mut world, Access::Write));

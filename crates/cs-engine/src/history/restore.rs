@@ -29,6 +29,9 @@ use crate::replica::{Body, Replica};
 /// together. One minute, in units of the hybrid clock.
 const TOGETHER: u64 = 60_000 << 16;
 
+/// A deleted path, with the author and the hybrid time.
+type Deletion = (RelPath, NodeId, u64);
+
 /// The history of all paths of a space.
 pub(crate) struct Past<'a> {
     pub(crate) replica: &'a Replica,
@@ -64,10 +67,20 @@ impl Past<'_> {
         paths
     }
 
-    /// Returns the files and documents that were deleted together with a directory. If it was not
-    /// deleted itself, returns those of the last deletion below it. Leaves out what guests would get although it was
-    /// deleted before they had its directory.
-    pub(super) fn deleted_below(&self, dir: &RelPath) -> Vec<RelPath> {
+    /// Whether all that was deleted below a directory is from before its guests came.
+    pub(crate) fn hides_from_guests(&self, dir: &RelPath) -> bool {
+        let gone = self.deletions_below(dir);
+        !gone.is_empty() && self.since_guests(gone).is_empty()
+    }
+
+    fn since_guests(&self, mut gone: Vec<Deletion>) -> Vec<Deletion> {
+        for (since_ms, guests) in guest_dirs::parts_at(self.replica, u64::MAX).into_values() {
+            gone.retain(|(path, _, clock)| !guests.path.holds(path) || clock >> 16 >= since_ms);
+        }
+        gone
+    }
+
+    fn deletions_below(&self, dir: &RelPath) -> Vec<Deletion> {
         let file = |(path, node): (&RelPath, &PathNode)| {
             let winner = node.winner().filter(|winner| winner.content == Content::Deleted)?;
             // Programs delete journals and objects in their ordinary work.
@@ -80,17 +93,20 @@ impl Past<'_> {
             Some((path.clone(), author, entry.clock))
         };
         let files = self.tree.below(dir).filter_map(file);
-        let mut gone: Vec<_> = files.chain(self.documents.within(dir).filter_map(document)).collect();
-        for (since_ms, guests) in guest_dirs::parts_at(self.replica, u64::MAX).into_values() {
-            gone.retain(|(path, _, clock)| !guests.path.holds(path) || clock >> 16 >= since_ms);
-        }
+        files.chain(self.documents.within(dir).filter_map(document)).collect()
+    }
+
+    /// Returns the files and documents that were deleted together with a directory. If it was not
+    /// deleted itself, returns those of the last deletion below it. Leaves out what guests would get although it was
+    /// deleted before they had its directory.
+    pub(super) fn deleted_below(&self, dir: &RelPath) -> Vec<RelPath> {
+        let gone = self.since_guests(self.deletions_below(dir));
         let own = gone.iter().find(|(path, ..)| path == dir);
         let Some((_, author, clock)) = own.or_else(|| gone.iter().max_by_key(|(.., clock)| *clock)) else {
             return Vec::new();
         };
-        let is_with_it = |(path, by, at): &&(RelPath, NodeId, u64)| {
-            path != dir && by == author && at.abs_diff(*clock) <= TOGETHER
-        };
+        let is_with_it =
+            |(path, by, at): &&Deletion| path != dir && by == author && at.abs_diff(*clock) <= TOGETHER;
         gone.iter().filter(is_with_it).map(|(path, ..)| path.clone()).collect()
     }
 

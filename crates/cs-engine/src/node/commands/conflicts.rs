@@ -238,6 +238,10 @@ pub(crate) fn restore(
             };
             done(format!("`{}` is back at version {}.{wait}", show(&path), version.short()))
         }
+        None if version.is_none() && space.past().hides_from_guests(&path) => Err(not_found(
+            format!("What `{}` has lost was deleted before its guests came.", show(&path)),
+            "`cosync ls --deleted` lists it. Restore such a file by its name to give it to them.",
+        )),
         None => Err(not_found(
             format!("`{}` has no such earlier version.", show(&path)),
             "`cosync log PATH` lists its versions.",

@@ -257,7 +257,7 @@ fn may_empty(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, places: &[PathB
     ))
 }
 
-/// Returns a problem if another device of the outer space has deleted or renamed the directory
+/// Returns a problem if the outer space has deleted or renamed the directory
 /// of the inner space, or if a former device of the outer space could read what is passed on.
 pub(crate) fn guest_problems(cx: &Context, spaces: &Spaces, inner: &Space) -> Vec<Condition> {
     if bridge::is_lost(inner) {
@@ -298,7 +298,7 @@ pub(crate) fn guest_problems(cx: &Context, spaces: &Spaces, inner: &Space) -> Ve
         (is_gone && is_ready).then(|| {
             let (name, outer) = (show(&path), &outer.name);
             Condition::new(ConditionKind::Guests, format!(
-                    "Another device of `{outer}` deleted or renamed `{name}`, so guests get nothing new. After a \
+                    "`{name}` was deleted or renamed in `{outer}`, so guests get nothing new. After a \
                      renaming, `cosync move DIR` continues with the new directory. `cosync restore {name} -s {outer}` \
                      brings it back."
                 ))
