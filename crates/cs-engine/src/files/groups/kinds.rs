@@ -62,7 +62,7 @@ const RESCUED: &str = "refs/cosync";
 
 /// The paths of a git directory. The first row that holds a path counts. A `*` stands for any
 /// bytes. All other paths, such as the index and the reflogs, are notes.
-const GIT: [(&str, Part); 27] = [
+const GIT: [(&str, Part); 29] = [
     ("objects/info", (Note, Step::Lookup)),
     ("objects/pack/multi-pack-index*", (Note, Step::Lookup)),
     ("objects/pack/*.idx", (Object, Step::PackIndex)),
@@ -86,6 +86,8 @@ const GIT: [(&str, Part); 27] = [
     ("rebase-*", (State, Step::Head)),
     ("sequencer", (State, Step::Head)),
     ("config", (Setting, Step::Lookup)),
+    ("config.worktree", (Setting, Step::Lookup)),
+    ("commondir", (Setting, Step::Lookup)),
     ("description", (Setting, Step::Lookup)),
     ("hooks", (Setting, Step::Lookup)),
     ("info/refs", (Note, Step::Notes)),
@@ -276,6 +278,19 @@ mod tests {
             assert_eq!(part.map(|(role, _)| role), role, "{member}");
         }
         assert_eq!(Kind::Git.part(&path("bare.git"), &path("next-to-it")), None);
+    }
+
+    /// A note ends with its state, also if it has never been in the folder.
+    #[test]
+    fn no_file_that_can_wait_for_consent_is_a_note() {
+        let names =
+            ["config", "config.worktree", "commondir", "hooks/update", "rebase-merge/git-rebase-todo"];
+        for dir in ["", "worktrees/fix/", "modules/lib/"] {
+            for member in names.map(|name| path(&format!(".git/{dir}{name}"))) {
+                assert!(cs_folder::git_may_run(&path(".git"), &member, None), "{member}");
+                assert_ne!(Kind::Git.part(&path(".git"), &member).unwrap().0, Note, "{member}");
+            }
+        }
     }
 
     #[test]
