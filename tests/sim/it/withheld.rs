@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cs_folder::{MemVfs, Rename, Vfs, VfsFile};
 use cs_proto::api::{
-    Access, Call, PastQuery, PastSelection, Request, Response, WithheldAction, WithheldQuery,
+    Access, Call, PastQuery, PastSelection, Reply, Request, Response, WithheldAction, WithheldQuery,
 };
 use cs_proto::build;
 use cs_sim::World;
@@ -376,4 +376,34 @@ fn a_repository_that_is_moved_out_and_back_keeps_what_waited_in_it() {
         assert_eq!(hook_and_settings(&world, 1, "r"), theirs);
         assert_eq!(file(&world, 1, "r/.git/hooks/post-commit").unwrap(), b"theirs");
     }
+}
+
+#[test]
+fn the_settings_of_a_worktree_that_wait_follow_the_rename_of_their_new_repository() {
+    let (mut world, _) = world_of(21, &[Access::Write]);
+    put(&mut world, 1, "r/.git/HEAD", b"ref: refs/heads/main\n");
+    put(&mut world, 1, CONFIG, HARMLESS);
+    put(&mut world, 1, "r/.git/config.worktree", RISKY);
+    assert_eq!(decide(&mut world, WithheldAction::List), ["r/.git/config.worktree"]);
+    rename(&mut world, 0, ["r", "s"]);
+    world.run_for(Duration::from_secs(30)).unwrap();
+    assert_eq!(decide(&mut world, WithheldAction::List), ["s/.git/config.worktree"]);
+    assert_eq!(file(&world, 1, "s/.git/config.worktree").unwrap(), RISKY);
+}
+
+#[test]
+fn a_conflict_lists_the_settings_in_the_folder_before_newer_ones_that_wait() {
+    let (mut world, _) = world_of(22, &[Access::Write]);
+    put(&mut world, 1, "r/.git/HEAD", b"ref: refs/heads/main\n");
+    put(&mut world, 1, CONFIG, HARMLESS);
+    decide(&mut world, WithheldAction::List);
+    world.partition(|node| node == 0);
+    put(&mut world, 0, CONFIG, b"[core]\nbare = true\n");
+    world.run_for(Duration::from_secs(60)).unwrap();
+    put(&mut world, 1, CONFIG, RISKY);
+    world.heal();
+    world.run_for(Duration::from_secs(120)).unwrap();
+    let listed = world.ask(0, Request::Conflicts { space: None, path: None }).unwrap();
+    let Ok(Reply::Conflicts { conflicts }) = listed else { panic!("{listed:?}") };
+    assert_eq!(Vec::from_iter(conflicts[0].versions.iter().map(|it| it.mine)), [true, false]);
 }

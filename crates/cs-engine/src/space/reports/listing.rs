@@ -92,9 +92,11 @@ impl Listing<'_> {
         let conflict = |path: &RelPath| {
             let node = self.tree.node(path)?;
             let winner = node.winner()?;
-            let versions =
-                std::iter::once(winner).chain(node.losers()).map(|it| as_saved(cx, self.replica, it));
-            Some(api::Conflict { path: show(path), versions: versions.map(|h| version(cx, &h)).collect() })
+            let mut sides = Vec::from_iter(std::iter::once(winner).chain(node.losers()));
+            // The winner may still wait, as a setting of git does.
+            sides.sort_by_key(|it| !node.on_disk.contains(&it.id));
+            let versions = sides.into_iter().map(|it| version(cx, &as_saved(cx, self.replica, it)));
+            Some(api::Conflict { path: show(path), versions: versions.collect() })
         };
         let documents = self.documents.in_conflict.iter().filter(wanted).map(|path| api::Conflict {
             path: show(path),
