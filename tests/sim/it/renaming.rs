@@ -288,6 +288,31 @@ fn an_edit_follows_two_renames_whether_or_not_it_is_text() {
 }
 
 #[test]
+fn a_late_edit_of_a_renamed_file_is_no_past_of_the_one_that_has_taken_its_name() {
+    let mut world = world_with(33, 1, "bills/bill", ADA);
+    put(&mut world, 0, "bills/draft", BEN.as_bytes());
+    meet(&mut world);
+    world.partition(|node| node == 0);
+    rename(&mut world, 0, "bills/bill", "bills/old");
+    rename(&mut world, 0, "bills/draft", "bills/bill");
+    scan(&mut world);
+    let edited = BEN.replace("30", "60");
+    put(&mut world, 1, "bills/draft", edited.as_bytes());
+    put(&mut world, 1, "bills/bill", PAID.as_bytes());
+    ends_with(&mut world, &[("bills/bill", &edited), ("bills/old", PAID)]);
+
+    let log = world.ask(0, Request::Log { space: None, path: Some("bills/bill".into()), limit: 9 }).unwrap();
+    let Ok(Reply::Log { entries }) = log else { panic!("{log:?}") };
+    let by_editor = entries.iter().filter(|it| it.author == world.id(1).to_string());
+    assert_eq!(by_editor.filter(|it| it.what == "deleted").count(), 0);
+    world
+        .ask(0, Request::Restore { space: None, path: "bills/bill".into(), version: None })
+        .unwrap()
+        .unwrap();
+    ends_with(&mut world, &[("bills/bill", BEN), ("bills/old", PAID)]);
+}
+
+#[test]
 fn an_edit_follows_the_rename_of_a_device_whose_clock_is_a_year_behind() {
     let mut world = world_with(32, 1, "bills/bill", ADA);
     world.kill(1);

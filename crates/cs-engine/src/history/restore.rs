@@ -12,6 +12,7 @@ use crate::base::context::Context;
 use crate::base::fault::Fault;
 use crate::documents::list::Entry;
 use crate::documents::{Documents, before_last_edit};
+use crate::files::View;
 use crate::files::groups::Groups;
 use crate::files::guest_dirs;
 use crate::files::merging::renamed_dirs::RenamedDirs;
@@ -140,8 +141,10 @@ impl Past<'_> {
         let node = self.tree.node(path);
         let deps = node.map(PathNode::winning).unwrap_or_default();
         let shows = |content: &Content| node.is_some_and(|node| node.shows(content));
+        let of_another = View::new(self.tree, self.replica).of_departed_file(cx, path);
         let is_wanted = |id: &OpId, content: &Content| match version {
             Some(prefix) => id.to_string().starts_with(prefix),
+            None if until == u64::MAX && of_another.contains(id) => false,
             None => *content != Content::Deleted && !shows(content) && !self.replica.is_log_end(id),
         };
         // A version that the user names is restored even if it does not count, such as one after a

@@ -288,8 +288,10 @@ impl View<'_> {
     }
 
     fn version_before(&self, cx: &Context, path: &RelPath, version: &Head) -> Option<Head> {
+        let of_another = crate::files::View::new(self.tree, self.replica).of_departed_file(cx, path);
         let is_before = |head: &Head| {
             head.clock < version.clock
+                && !of_another.contains(&head.id)
                 && !self.replica.is_log_end(&head.id)
                 && !head.content.same_data(&version.content)
                 && matches!(head.content, Content::File { .. })

@@ -10,6 +10,8 @@ pub(crate) mod guesses;
 
 pub(crate) use directories::OutdatedDir;
 
+use std::collections::BTreeSet;
+
 use cs_folder::{Content, Departure, FileVersion, RelPath};
 use cs_identity::OpId;
 use cs_identity::control::Verdict;
@@ -19,6 +21,7 @@ use crate::files::View;
 use crate::files::merging::renamed::fingerprint;
 use crate::files::tree::{Head, PathNode};
 use crate::replica::body::KIND_FILE;
+use crate::replica::drafts::past_of;
 use crate::replica::keys::document_id;
 use crate::replica::{Body, Replica};
 
@@ -85,6 +88,25 @@ pub(crate) fn former_names(
 }
 
 impl View<'_> {
+    /// Returns the late edits of a file that has left a path, with the deletions by which they have followed it. They
+    /// are no past of the file that has the name now.
+    pub(crate) fn of_departed_file(&self, cx: &Context, path: &RelPath) -> BTreeSet<OpId> {
+        if !self.tree.has(path) || !self.tree.has_departure(path) {
+            return BTreeSet::new();
+        }
+        let stored =
+            cx.store.document(&self.replica.id, &document_id(KIND_FILE, &self.replica.prefix_of(path)));
+        let (mut followers, mut renames) = (Vec::new(), Vec::new());
+        for id in stored.iter().map(|it| it.id()) {
+            match self.replica.stored_version(cx, &id).and_then(|it| it.departure()) {
+                Some((Departure::Follower, _)) => followers.push(id),
+                Some(_) => renames.push(id),
+                None => {}
+            }
+        }
+        &past_of(&stored, &followers) - &past_of(&stored, &renames)
+    }
+
     /// Returns the last name of what a path had at a hybrid time. `None` if it was not renamed since.
     pub(crate) fn last_name(&self, cx: &Context, path: &RelPath, since: u64) -> Option<NewName> {
         let first = NewName { path: path.clone(), since };
