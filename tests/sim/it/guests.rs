@@ -608,11 +608,12 @@ fn a_guest_inside_the_directory_of_another_gets_no_directory_that_takes_its_name
     }
 }
 
-#[test]
-fn a_new_guest_gets_the_intact_content_of_a_file_whose_damage_nothing_had_read() {
+/// Returns a world whose guest has come after damage that nothing had read. n1 has the only good copy, and is away.
+fn world_with_unread_damage() -> World {
     let (mut world, outer) = world_of(5, &[Access::Write]);
-    put(&mut world, 0, &inside("a"), b"intact");
+    put(&mut world, 0, &inside("a"), b"intact\0");
     world.run_for(90 * SECOND).unwrap();
+    world.kill(1);
     assert!(world.directory(0, "/d").unwrap().damage(&path(&inside("a")), 0));
     assert_eq!(world.add_machine(), GUEST);
     world.run_for(3 * SECOND).unwrap();
@@ -620,5 +621,25 @@ fn a_new_guest_gets_the_intact_content_of_a_file_whose_damage_nothing_had_read()
     let ticket = invite(&mut world, choices).invitation;
     world.ask(GUEST, Request::Join { ticket, folder: Some("/g".into()), limit_s: None }).unwrap().unwrap();
     world.run_for(30 * SECOND).unwrap();
-    assert_eq!(everywhere(&world, "a"), same("intact"));
+    assert_eq!(world.directory(GUEST, "/g").unwrap().get(&path("a")), None);
+    assert_eq!(world.spaces(GUEST)[0].files_wanted, 1);
+    world
+}
+
+#[test]
+fn a_new_guest_gets_the_intact_content_of_a_file_whose_damage_nothing_had_read() {
+    let mut world = world_with_unread_damage();
+    world.start_after(1, Duration::ZERO);
+    world.run_for(60 * SECOND).unwrap();
+    assert_eq!(everywhere(&world, "a"), same("intact\0"));
+}
+
+#[test]
+fn or_the_damaged_one_once_the_user_allows_that() {
+    let mut world = world_with_unread_damage();
+    let (space, action) = (Some("d".to_owned()), WithheldAction::Allow);
+    let allow = build!(WithheldQuery { space, path: Some(inside("a")), action });
+    world.call(0, Call::Withheld(allow)).unwrap().unwrap();
+    world.run_for(120 * SECOND).unwrap();
+    assert_eq!(world.directory(GUEST, "/g").unwrap().get(&path("a")), file(&world, 0, &inside("a")));
 }

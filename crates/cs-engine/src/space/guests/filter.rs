@@ -7,7 +7,7 @@ use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use cs_folder::{Concern, Content, Event, LocalChange, RelPath, Renamed};
-use cs_identity::SpaceId;
+use cs_identity::{OpId, SpaceId};
 use cs_proto::api::{Condition, ConditionKind};
 
 use crate::base::context::Context;
@@ -32,6 +32,8 @@ pub(crate) struct Filter {
     surveys: BTreeMap<u64, RelPath>,
     /// Those at which it has just looked, until the folder of the part has read them again.
     surveyed: BTreeSet<RelPath>,
+    /// The versions whose files only the outer folder knows to be damaged. A new part has taken them for intact.
+    pub(crate) damaged: BTreeSet<OpId>,
     /// Some counts of both spaces at the last comparison. It is repeated when one changes.
     compared: Option<[usize; 12]>,
 }
@@ -161,6 +163,13 @@ fn is_damaged_outside(spaces: &Spaces, part: &Space, path: &RelPath) -> bool {
         .is_some_and(|(outer, there)| outer.files.is_damaged(&there))
 }
 
+fn unknown_damage(part: &Space, outer: &Space) -> BTreeSet<OpId> {
+    let damaged = outer.files.concerned(&[Concern::Damaged, Concern::Altered]).into_iter();
+    let inside = damaged.filter_map(|there| part.guest_share.place()?.inside(there));
+    let unknown = inside.filter(|path| !part.files.is_damaged(path));
+    unknown.filter_map(|path| part.tree.node(&path)).flat_map(|node| node.on_disk.clone()).collect()
+}
+
 /// Whether a file has new bytes that the outer folder may not have seen. It may find them private.
 fn is_unseen_outside(
     cx: &Context,
@@ -247,6 +256,7 @@ pub(super) fn pass_on(cx: &mut Context, part: &mut Space, others: &mut Spaces) {
         part.files.paths.left_to_outer = None;
         return;
     };
+    part.guest_share.filter.damaged = unknown_damage(part, outer);
     let awaits_hosts =
         part.files.paths.stranded().next().is_some() || part.replica.members.has_readers_without_past();
     let changes = [

@@ -72,7 +72,10 @@ pub(super) fn note(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event: &E
             let is_nested = is_nested();
             let repeated = changes.iter().filter(|change| is_nested && is_repeated(spaces, space, change));
             let repeated = BTreeSet::from_iter(repeated.map(|change| change.path.clone()));
-            spaces.entry(id).and_modify(|space| space.guest_share.repeated = repeated);
+            let Some(Space { guest_share, .. }) = spaces.get_mut(&id) else { return };
+            guest_share.repeated = repeated;
+            // A guest waits until the outer folder has read them.
+            guest_share.welcome.survey.take_if(|_| is_first);
         }
         _ => {}
     }
