@@ -622,7 +622,6 @@ fn world_with_unread_damage() -> World {
     world.ask(GUEST, Request::Join { ticket, folder: Some("/g".into()), limit_s: None }).unwrap().unwrap();
     world.run_for(30 * SECOND).unwrap();
     assert_eq!(world.directory(GUEST, "/g").unwrap().get(&path("a")), None);
-    assert_eq!(world.spaces(GUEST)[0].files_wanted, 1);
     world
 }
 

@@ -131,6 +131,8 @@ pub enum Action {
     DamageFile { node: usize, space: usize, path: String, at: usize },
     /// The faults end. Then a bit of a file flips, and its device loses its index before it has read the file.
     DamageUnread { node: usize, space: usize, path: String, at: usize },
+    /// The faults end. Then a bit of a file flips, and its device invites a guest while no other member is connected.
+    DamageBeforeGuest { inviter: usize, node: usize, path: String, at: usize },
     /// A bit of a machine's log flips, and its user salvages the rest.
     DamageLog { node: usize, before_end: u64 },
     /// A machine is killed, and the indexes of its folders are lost.

@@ -1,6 +1,6 @@
 //! Sends chunks of files to peers that ask for them (NODE-5), or tells them who else will (NODE-114).
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use cs_folder::ChunkId;
@@ -52,8 +52,6 @@ pub(crate) struct View<'a> {
     pub(crate) replica: &'a Replica,
     pub(crate) fetch: &'a Fetch,
     pub(crate) is_folder_open: bool,
-    /// The versions that were made of damaged bytes.
-    pub(crate) damaged: &'a BTreeSet<OpId>,
 }
 
 impl Uploads {
@@ -81,7 +79,7 @@ impl Uploads {
             // A peer repeats a request after a long wait. It gets only one answer.
             if link.serving.contains_key(&id) {
                 continue;
-            } else if !allowed || !view.is_folder_open || view.damaged.contains(&version) {
+            } else if !allowed || !view.is_folder_open {
                 note_lack(link, id);
                 self.refuse(from, id, false);
             } else if view.fetch.is_coming(&id) && note_lack(link, id) {

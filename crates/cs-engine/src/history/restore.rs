@@ -76,7 +76,7 @@ impl Past<'_> {
 
     fn since_guests(&self, mut gone: Vec<Deletion>) -> Vec<Deletion> {
         for (since_ms, guests) in guest_dirs::parts_at(self.replica, u64::MAX).into_values() {
-            gone.retain(|(path, _, clock)| !guests.path.holds(path) || clock >> 16 >= since_ms);
+            gone.retain(|(path, _, clock)| !guests.path.holds(path) || clock >> 16 > since_ms);
         }
         gone
     }

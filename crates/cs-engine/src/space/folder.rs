@@ -431,8 +431,7 @@ impl Space {
         has_others: bool,
     ) -> Result<(), Fault> {
         let (fetch, is_folder_open) = (&self.files.transfers.fetch, self.files.is_open());
-        let damaged = &self.guest_share.filter.damaged;
-        let view = serving::View { replica: &self.replica, fetch, is_folder_open, damaged };
+        let view = serving::View { replica: &self.replica, fetch, is_folder_open };
         let taken = self.files.uploads.on_want_chunks(cx, &view, &mut self.links, from, pairs, has_others);
         self.serve(cx);
         taken

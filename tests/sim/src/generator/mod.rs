@@ -212,7 +212,8 @@ impl Draw {
         for node in founder..self.roles.len() {
             for space in 0..self.spaces {
                 if space == self.home(node) || self.chance.one_in(8) {
-                    actions.push(self.admission(founder_of(space), node, space));
+                    let admission = self.admission(founder_of(space), node, space);
+                    actions.push(self.with_damage(admission));
                 }
             }
         }
@@ -239,6 +240,19 @@ impl Draw {
             actions.extend(devices.iter().map(|&node| Action::BackUp { node }));
         }
         actions
+    }
+
+    /// Lets some guests come just after damage that nothing has read.
+    fn with_damage(&mut self, admission: Action) -> Action {
+        let file = self.tree.files().into_iter().find(|path| guest_dir_of(path).is_some());
+        match (admission, file) {
+            (Action::JoinAsGuest { inviter, node, .. }, Some(path))
+                if self.has(Feature::DamagedDevices) && self.chance.one_in(3) =>
+            {
+                Action::DamageBeforeGuest { inviter, node, path, at: self.number() }
+            }
+            (admission, _) => admission,
+        }
     }
 
     /// Returns the steps by which another guest comes, when the directory has a past.

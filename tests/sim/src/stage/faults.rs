@@ -6,6 +6,7 @@ use cs_folder::{IGNORE_FILE, Vfs};
 use cs_proto::api::Request;
 use cs_store::Disk;
 
+use super::members::Newcomer;
 use super::{HEADER, Stage, dir};
 use crate::generator::{GUEST_DIR, GUEST_SPACE, PRIVATE_NAMES, guest_dir_of};
 use crate::model::{FolderId, marks};
@@ -148,6 +149,23 @@ impl Stage {
         for &space in self.spaces.keys() {
             self.world.directory(node, &dir(space)).inspect(|vfs| self.model.note_edit((node, space), vfs));
         }
+    }
+
+    pub(super) fn damage_before_guest(
+        &mut self,
+        inviter: usize,
+        guest: usize,
+        name: &str,
+        at: usize,
+    ) -> Result<bool, Violation> {
+        self.flip_bit((inviter, 0), name, at)?;
+        self.world.partition(|machine| machine == inviter || machine == guest);
+        let is_invited = self.invite(inviter, guest, 0, Newcomer::OfPart(GUEST_SPACE));
+        for _ in 0..2 {
+            self.world.run_for(Duration::from_secs(20))?;
+            self.collect();
+        }
+        self.world.scrub(inviter).map(|()| is_invited)
     }
 
     /// Ends the faults, and flips a bit in a file that is in sync.

@@ -153,6 +153,9 @@ impl Stage {
             Action::JoinAsGuest { inviter, node, space, part } => {
                 self.invite(inviter % nodes, node % nodes, space, Newcomer::OfPart(part))
             }
+            Action::DamageBeforeGuest { inviter, node, ref path, at } => {
+                self.damage_before_guest(inviter % nodes, node % nodes, path, at)?
+            }
             Action::MakePaperKey { node } => self.make_paper_key(node % nodes),
             Action::AcceptOverwrites { node, space } => self.accept_overwrites(node % nodes, space),
             Action::Free { node, space, ref path } => self.free(node % nodes, space, path),

@@ -16,8 +16,8 @@ use crate::files::tree::Head;
 use crate::files::versions::file_versions;
 use crate::space::Space;
 use crate::space::guests::hosting::close_folder;
-use crate::space::guests::nested;
 use crate::space::guests::share::Place;
+use crate::space::guests::{filter, nested};
 use crate::space::spaces::Spaces;
 
 /// Names the part in the outer space, or follows it to the path that another host has named.
@@ -151,6 +151,16 @@ pub(super) fn last_path(cx: &Context, part: &Space, outer: &Space) -> Option<Rel
     let dir = part.guest_share.place().filter(|place| place.outer == outer.id)?.dir()?;
     let renamed = outer.file_view().last_name(cx, dir, part.guest_share.dir_since);
     Some(renamed.map_or_else(|| dir.clone(), |name| name.path))
+}
+
+/// Whether the directory of a part has left the name at which the part still is. Each of its files then looks deleted,
+/// and the mark of a rename may come later than those deletions.
+pub(super) fn has_left_its_name(cx: &Context, part: &Space, outer: &Space) -> bool {
+    part.guest_share.place().and_then(Place::dir).is_some_and(|dir| {
+        outer.tree.node(dir).is_some_and(|node| node.is_gone())
+            || filter::has_unsigned_rename(outer, dir)
+            || last_path(cx, part, outer).as_ref() != Some(dir)
+    })
 }
 
 /// Has the creator of a part fetch all of its directory, since a rename can bring freed content there.

@@ -7,7 +7,7 @@ use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use cs_folder::{Concern, Content, Event, LocalChange, RelPath, Renamed};
-use cs_identity::{OpId, SpaceId};
+use cs_identity::SpaceId;
 use cs_proto::api::{Condition, ConditionKind};
 
 use crate::base::context::Context;
@@ -15,7 +15,7 @@ use crate::base::text::named;
 use crate::files::gate::Instruction;
 use crate::files::is_alike;
 use crate::files::renames::OutdatedDir;
-use crate::files::tree::PathNode;
+use crate::files::tree::{Head, PathNode};
 use crate::replica::drafts::{Draft, Edit};
 use crate::space::Space;
 use crate::space::guests::mirror;
@@ -29,11 +29,9 @@ pub(crate) struct Filter {
     /// The new names of files that the part has.
     renamed: BTreeSet<RelPath>,
     /// The changed files at which the outer folder is asked to look, by the ticket of that survey.
-    surveys: BTreeMap<u64, RelPath>,
+    surveys: BTreeMap<u64, Vec<RelPath>>,
     /// Those at which it has just looked, until the folder of the part has read them again.
     surveyed: BTreeSet<RelPath>,
-    /// The versions whose files only the outer folder knows to be damaged. A new part has taken them for intact.
-    pub(crate) damaged: BTreeSet<OpId>,
     /// Some counts of both spaces at the last comparison. It is repeated when one changes.
     compared: Option<[usize; 12]>,
 }
@@ -43,6 +41,12 @@ impl Filter {
     pub(super) fn is_surveying(&self) -> bool {
         !self.surveys.is_empty()
     }
+
+    fn end_surveys(&mut self) {
+        self.surveys.clear();
+        self.surveyed.clear();
+        self.compared = None;
+    }
 }
 
 /// Takes the changes that must wait out of an event of a folder.
@@ -50,6 +54,12 @@ pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event
     same_files::note(cx, spaces, id, event);
     if matches!(event, Event::Opened | Event::Surveyed { .. }) {
         spaces.values_mut().for_each(|part| part.guest_share.welcome.note(id, event));
+    }
+    if matches!(event, Event::Opened) {
+        // The folder has forgotten its surveys.
+        let is_concerned =
+            |it: &&mut Space| it.id == id || it.guest_share.place().is_some_and(|it| it.outer == id);
+        spaces.values_mut().filter(is_concerned).for_each(|part| part.guest_share.filter.end_surveys());
     }
     if let Event::Surveyed { ticket } = event {
         spaces.values_mut().for_each(|part| note_surveyed(cx, part, id, *ticket));
@@ -73,6 +83,11 @@ pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event
             && !part.guest_share.filter.renamed.contains(path)
             && outer.is_some_and(|outer| late::awaited_host(cx, (part, outer), &admissions, path).is_some())
     };
+    let is_held = |path: &RelPath, content: &Content| {
+        is_damaged(path)
+            || may_be_past(path, content)
+            || may_be_of_predecessor(cx, spaces, part, (path, content))
+    };
     let must_wait = |LocalChange { path, content, .. }: &mut LocalChange| {
         // A repository or database is shared whole.
         let is_of_group = part.files.groups.is_inner(path)
@@ -80,11 +95,7 @@ pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event
         let is_known = is_of_group
             || part.guest_share.filter.renamed.contains(path)
             || is_shared(spaces, part, path) && !is_unseen_outside(cx, spaces, part, (path, content));
-        *content != Content::Deleted
-            && (!is_known
-                || is_damaged(path)
-                || may_be_past(path, content)
-                || may_be_of_predecessor(cx, spaces, part, (path, content)))
+        *content != Content::Deleted && (!is_known || is_held(path, content))
     };
     let waiting = match event {
         Event::Changed { changes, .. } => {
@@ -107,22 +118,20 @@ pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event
         }
         _ => BTreeSet::new(),
     };
-    let unseen = waiting.iter().filter(|it| is_unseen_outside(cx, spaces, part, (&it.path, &it.content)));
-    let unseen = Vec::from_iter(unseen.filter(|it| is_shared(spaces, part, &it.path)));
-    let surveys = Vec::from_iter(
-        unseen.into_iter().filter_map(|change| survey_outside(cx, spaces, part, &change.path)),
-    );
+    let is_unseen = |LocalChange { path, content, .. }: &&LocalChange| {
+        is_unseen_outside(cx, spaces, part, (path, content))
+            && is_shared(spaces, part, path)
+            && !is_held(path, content)
+    };
+    let unseen = Vec::from_iter(waiting.iter().filter(is_unseen).map(|it| it.path.clone()));
+    let surveys = survey_outside(cx, spaces, part, unseen);
     let Some(Space { guest_share, files, .. }) = spaces.get_mut(&id) else { return };
     let filter = &mut guest_share.filter;
     filter.surveys.extend(surveys);
     match event {
         Event::Renamed { .. } => filter.renamed = renamed,
         Event::Changed { .. } => filter.renamed.clear(),
-        Event::Opened => {
-            filter.surveys.clear();
-            filter.surveyed.clear();
-            guest_share.compared = 0;
-        }
+        Event::Opened => guest_share.compared = 0,
         Event::Concerns { .. } => filter.compared = None,
         _ => {}
     }
@@ -163,14 +172,7 @@ fn is_damaged_outside(spaces: &Spaces, part: &Space, path: &RelPath) -> bool {
         .is_some_and(|(outer, there)| outer.files.is_damaged(&there))
 }
 
-fn unknown_damage(part: &Space, outer: &Space) -> BTreeSet<OpId> {
-    let damaged = outer.files.concerned(&[Concern::Damaged, Concern::Altered]).into_iter();
-    let inside = damaged.filter_map(|there| part.guest_share.place()?.inside(there));
-    let unknown = inside.filter(|path| !part.files.is_damaged(path));
-    unknown.filter_map(|path| part.tree.node(&path)).flat_map(|node| node.on_disk.clone()).collect()
-}
-
-/// Whether a file has new bytes that the outer folder may not have seen. It may find them private.
+/// Whether a file has bytes that the outer folder may not have seen. It may find them private or damaged.
 fn is_unseen_outside(
     cx: &Context,
     spaces: &Spaces,
@@ -186,18 +188,32 @@ fn is_unseen_outside(
             !old.same_bytes(content) && (!is_listed || is_alike(&old, content))
         }
         // It may have replaced a file that the outer folder has just placed.
-        _ => !is_listed && outside.is_some_and(|it| it != Content::Deleted),
+        _ if !is_listed => outside.is_some_and(|it| it != Content::Deleted),
+        // The outer folder may not have read it for weeks, and only that one knows the intact bytes.
+        _ => {
+            let is_old = |it: &Head| it.unix_ms() < part.files.opened_unix_ms;
+            content.size() > 0
+                && outer.tree.node(&there).is_some_and(|node| node.sides_on_disk().any(is_old))
+                && !part.tree.node(path).is_some_and(|node| node.shows(content))
+        }
     };
     is_unseen && !part.guest_share.filter.surveyed.contains(path)
 }
 
-/// Has the outer folder look at a changed file. Returns the ticket of its answer.
-fn survey_outside(cx: &mut Context, spaces: &Spaces, part: &Space, path: &RelPath) -> Option<(u64, RelPath)> {
-    let place = part.guest_share.place()?;
+/// Has the outer folder read changed files. Returns them with the ticket of its answer.
+fn survey_outside(
+    cx: &mut Context,
+    spaces: &Spaces,
+    part: &Space,
+    paths: Vec<RelPath>,
+) -> Option<(u64, Vec<RelPath>)> {
+    let place = part.guest_share.place().filter(|_| !paths.is_empty())?;
     let outer = spaces.get(&place.outer).filter(|outer| outer.files.is_open())?;
+    let outside = || paths.iter().filter_map(|path| place.outside(path));
+    outside().for_each(|there| outer.files.send(cx, Instruction::suspect(there)));
     let ticket = new_ticket(cx);
-    outer.files.send(cx, Instruction::survey(ticket, vec![Some(place.outside(path)?)]));
-    Some((ticket, path.clone()))
+    outer.files.send(cx, Instruction::survey(ticket, outside().map(Some).collect()));
+    Some((ticket, paths))
 }
 
 /// Returns the number for a survey. Groups count theirs from 0.
@@ -208,13 +224,13 @@ pub(super) fn new_ticket(cx: &mut Context) -> u64 {
 /// Takes the end of a survey by the folder of a space. That of the outer space comes first, and then that of the part.
 fn note_surveyed(cx: &mut Context, part: &mut Space, by: SpaceId, ticket: u64) {
     let filter = &mut part.guest_share.filter;
-    let Some(path) = filter.surveys.get(&ticket).cloned() else { return };
+    let Some(paths) = filter.surveys.get(&ticket).cloned() else { return };
     if by == part.id {
         filter.surveys.remove(&ticket);
-        filter.surveyed.remove(&path);
+        paths.iter().for_each(|path| _ = filter.surveyed.remove(path));
     } else {
-        filter.surveyed.insert(path.clone());
-        part.files.send(cx, Instruction::survey(ticket, vec![Some(path)]));
+        filter.surveyed.extend(paths.iter().cloned());
+        part.files.send(cx, Instruction::survey(ticket, paths.into_iter().map(Some).collect()));
     }
 }
 
@@ -256,7 +272,6 @@ pub(super) fn pass_on(cx: &mut Context, part: &mut Space, others: &mut Spaces) {
         part.files.paths.left_to_outer = None;
         return;
     };
-    part.guest_share.filter.damaged = unknown_damage(part, outer);
     let awaits_hosts =
         part.files.paths.stranded().next().is_some() || part.replica.members.has_readers_without_past();
     let changes = [
@@ -304,12 +319,16 @@ pub(super) fn pass_on(cx: &mut Context, part: &mut Space, others: &mut Spaces) {
             part.files.send(cx, Instruction::allow(path.clone()));
         }
     }
-    for path in std::mem::take(&mut part.guest_share.filter.withheld) {
-        if is_shared(others, part, &path) && !is_damaged_outside(others, part, &path) {
-            part.files.send(cx, Instruction::scan(Some(path)));
-        } else {
-            part.guest_share.filter.withheld.insert(path);
-        }
+    let withheld = std::mem::take(&mut part.guest_share.filter.withheld);
+    let Filter { surveys, surveyed, .. } = &part.guest_share.filter;
+    let unread = BTreeSet::from_iter(surveys.values().flatten().filter(|it| !surveyed.contains(it)));
+    let may_pass = |path: &RelPath| {
+        !unread.contains(path) && is_shared(others, part, path) && !is_damaged_outside(others, part, path)
+    };
+    let (passing, waiting): (BTreeSet<_>, _) = withheld.into_iter().partition(may_pass);
+    part.guest_share.filter.withheld = waiting;
+    for path in passing {
+        part.files.send(cx, Instruction::scan(Some(path)));
     }
 }
 
@@ -347,7 +366,7 @@ fn is_shared(spaces: &Spaces, part: &Space, path: &RelPath) -> bool {
 }
 
 /// Whether a draft says that a directory has another name now. The part follows only once that is signed.
-fn has_unsigned_rename(outer: &Space, dir: &RelPath) -> bool {
+pub(super) fn has_unsigned_rename(outer: &Space, dir: &RelPath) -> bool {
     let is_rename =
         |draft: &Draft| matches!(&draft.edit, Edit::File(version) if version.departure().is_some());
     dir.ancestors()

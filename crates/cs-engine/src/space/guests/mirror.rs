@@ -71,6 +71,9 @@ pub(super) fn pass_on_missed(cx: &mut Context, spaces: &mut Spaces, id: SpaceId)
     else {
         return true;
     };
+    if directory::has_left_its_name(cx, part, outer) {
+        return false;
+    }
     let deletion = |(path, node): (RelPath, PathNode)| {
         let newest = only_version(&node).filter(|_| node.on_disk.is_empty())?;
         let there = place.outside(&path)?;

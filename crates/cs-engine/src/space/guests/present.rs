@@ -20,7 +20,7 @@ use crate::replica::keys::document_id;
 use crate::replica::replication::summaries;
 use crate::replica::{Body, Replica};
 use crate::space::Space;
-use crate::space::guests::{mirror, outdated};
+use crate::space::guests::{directory, mirror, outdated};
 use crate::space::spaces::Spaces;
 
 /// After this time without an answer, the question may go to another manager.
@@ -206,7 +206,9 @@ pub(super) fn answer_questions(cx: &mut Context, part: &mut Space, others: &Spac
 
 fn answer(cx: &mut Context, (space, outer): (&Space, Option<&Space>), peer: &NodeId, wanted: &[u8]) {
     let may_read = space.links.get(peer).is_some_and(|link| link.rights.contains(Rights::READ));
-    let has_all = space.replica.has_opened_all() && !may_have_deletions(space);
+    let has_all = space.replica.has_opened_all()
+        && !may_have_deletions(space)
+        && !outer.is_some_and(|outer| directory::has_left_its_name(cx, space, outer));
     let is_due = may_read && has_all && space.replica.members.gets_present(peer);
     let pair = |(id, held)| Some([id, key_for(cx, (space, outer), OpId::from_bytes(id), held)?].concat());
     let pairs: Option<Vec<_>> = is_due.then(|| split_pairs(wanted).map(pair).collect()).flatten();

@@ -63,19 +63,10 @@ pub(super) fn note(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event: &E
             spaces.entry(id).and_modify(|space| space.files.carried.of_other_spaces = beside);
         }
         Event::Changed { changes, .. } => {
-            // The folder of a new part would take damage for the content. Only the outer one knows better.
-            let is_first = space.guest_share.place().is_some() && space.files.is_scanning();
-            let new = changes.iter().filter(|it| is_first && it.base.is_empty() && it.content.size() > 0);
-            for (outer, there) in new.flat_map(|change| others_with(spaces, space, &change.path)) {
-                outer.files.send(cx, Instruction::suspect(there));
-            }
             let is_nested = is_nested();
             let repeated = changes.iter().filter(|change| is_nested && is_repeated(spaces, space, change));
             let repeated = BTreeSet::from_iter(repeated.map(|change| change.path.clone()));
-            let Some(Space { guest_share, .. }) = spaces.get_mut(&id) else { return };
-            guest_share.repeated = repeated;
-            // A guest waits until the outer folder has read them.
-            guest_share.welcome.survey.take_if(|_| is_first);
+            spaces.entry(id).and_modify(|space| space.guest_share.repeated = repeated);
         }
         _ => {}
     }

@@ -76,7 +76,7 @@ pub(crate) struct GuestShare {
     pub(super) renamed_to: Option<NewName>,
     /// Whether another directory has got the name of its own, after a deletion or at the same time.
     pub(super) has_lost_dir: bool,
-    pub(crate) filter: Filter,
+    pub(super) filter: Filter,
     /// The directories that a scan has found under names that other devices have given.
     pub(super) found_dirs: BTreeSet<RelPath>,
     /// The paths among the last changes of the folder that another space with the same files has had first.
