@@ -288,6 +288,27 @@ fn an_edit_follows_two_renames_whether_or_not_it_is_text() {
 }
 
 #[test]
+#[cfg(feature = "long-tests")]
+fn a_new_file_follows_the_rename_of_a_directory_whose_scan_was_killed() {
+    let mut world = world_with(34, 1, "bills/bill", ADA);
+    world.edit(0, "/d", &["bills"], |vfs| {
+        (0..3_000).for_each(|n| assert!(vfs.put(&path(&format!("bills/{n}")), n.to_string().as_bytes())));
+    });
+    meet(&mut world);
+    world.partition(|node| node == 0);
+    put(&mut world, 1, "bills/new", BEN.as_bytes());
+    let before = world.spaces(0)[0].operations;
+    rename(&mut world, 0, "bills", "filed");
+    while world.spaces(0)[0].operations < before + 3_000 {
+        world.run_for(Duration::from_micros(100)).unwrap();
+    }
+    assert!(world.spaces(0)[0].operations < before + 5_000, "the scan must be under way");
+    world.kill(0);
+    world.start_after(0, SECOND);
+    assert_eq!(meet(&mut world).get("filed/new").map(String::as_str), Some(BEN));
+}
+
+#[test]
 fn a_late_edit_of_a_renamed_file_is_no_past_of_the_one_that_has_taken_its_name() {
     let mut world = world_with(33, 1, "bills/bill", ADA);
     put(&mut world, 0, "bills/draft", BEN.as_bytes());

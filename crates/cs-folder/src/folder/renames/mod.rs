@@ -138,14 +138,31 @@ impl Renames {
     }
 
     /// Notes the directories that may have been renamed with a file.
-    fn note_carried(&mut self, from: &RelPath, to: &RelPath) {
+    fn note_carried(
+        &mut self,
+        index: &mut Index,
+        from: &RelPath,
+        to: &RelPath,
+        unix_ms: u64,
+    ) -> Result<(), FolderError> {
         let (mut from, mut to) = (from.clone(), to.clone());
         while from.name() == to.name()
             && let Some(dirs) = from.parent().zip(to.parent())
             && self.carried.insert(hash_of_names(&dirs.0, &dirs.1))
         {
             (from, to) = dirs;
+            // The scan that has met the new name may have ended with a crash.
+            let Some(Stat { inode: inode @ 1.., .. }) = index.entry(&to)?.and_then(|it| it.stat) else {
+                continue;
+            };
+            let has_left = self.left.get(&inode).is_some_and(|it| it.path == from);
+            if has_left || index.entry(&from)?.and_then(|it| it.stat).is_some_and(|it| it.inode == inode) {
+                let came = Came { path: to.clone(), unix_ms, is_save: false, is_dir: true, replaced: 0 };
+                self.came.entry(inode).or_insert(came);
+                self.matched.extend(has_left.then_some(inode));
+            }
         }
+        Ok(())
     }
 
     /// Prepares the search for renames in a scan that begins now.
@@ -164,17 +181,18 @@ impl Renames {
     /// Returns the renames that scans have found since the last call.
     pub(crate) fn take(&mut self, vfs: &impl Vfs, index: &mut Index) -> Result<Vec<Renamed>, FolderError> {
         self.note_successors();
-        let Self { came, left, matched, .. } = self;
-        let halves = |inode| Some((left.remove(&inode)?, came.remove(&inode)?));
-        let mut pairs: Vec<(Left, Came)> = std::mem::take(matched).into_iter().filter_map(halves).collect();
-        pairs.sort_by_key(|(left, _)| left.stat.kind == Kind::Dir);
         let mut renames = Vec::new();
-        for (Left { path: from, stat: was, versions, successor, .. }, Came { path: to, is_save, .. }) in pairs
-        {
+        // Files show which directories have moved, so they come first.
+        let is_file = |inode: &u64| self.left.get(inode).is_none_or(|it| it.stat.kind != Kind::Dir);
+        let mut files = Vec::from_iter(self.matched.extract_if(.., is_file)).into_iter();
+        while let Some(inode) = files.next().or_else(|| self.matched.pop_first()) {
+            let Some(left) = self.left.remove(&inode) else { continue };
+            let Some(Came { path: to, is_save, unix_ms, .. }) = self.came.remove(&inode) else { continue };
+            let Left { path: from, stat: was, versions, successor, .. } = left;
             let Some(Entry { stat: Some(is), content, .. }) = index.entry(&to)? else { continue };
             let is_saving = was.kind == Kind::File && (is_save || is_saving_name(&from, &to));
             if !is_saving && self.is_same_inode(vfs, (&from, &was), (&to, &is)) {
-                self.note_carried(&from, &to);
+                self.note_carried(index, &from, &to, unix_ms)?;
                 self.replaced.remove(&from);
                 renames.push(Renamed { from, versions, to, content, successor });
             }
