@@ -622,6 +622,8 @@ fn world_with_unread_damage() -> World {
     world.ask(GUEST, Request::Join { ticket, folder: Some("/g".into()), limit_s: None }).unwrap().unwrap();
     world.run_for(30 * SECOND).unwrap();
     assert_eq!(world.directory(GUEST, "/g").unwrap().get(&path("a")), None);
+    let mut problems = world.spaces(0).into_iter().flat_map(|it| it.problems);
+    assert!(problems.any(|it| it.why.starts_with("Guests do not get these while they are damaged: a.")));
     world
 }
 

@@ -248,6 +248,15 @@ pub(super) fn notice(cx: &Context, spaces: &Spaces, part: &Space) -> Option<Cond
     (!paths.is_empty()).then(|| Condition::new(ConditionKind::Guests, text()).with_remedy(remedy))
 }
 
+/// Names the files that guests lack, or do not get in their newest version, because of damage.
+pub(super) fn damage_notice(spaces: &Spaces, part: &Space) -> Option<Condition> {
+    let withheld = part.guest_share.filter.withheld.iter();
+    let paths = Vec::from_iter(withheld.filter(|path| is_damaged_outside(spaces, part, path)));
+    let text = || format!("Guests do not get these while they are damaged: {}.", named(&paths));
+    let remedy = "Connect a device with a good copy.";
+    (!paths.is_empty()).then(|| Condition::new(ConditionKind::Guests, text()).with_remedy(remedy))
+}
+
 /// Names the files that guests get only once their inviter has shown that they still exist.
 pub(super) fn late_notice(cx: &Context, spaces: &Spaces, part: &Space) -> Option<Condition> {
     let outer = spaces.get(&part.guest_share.place()?.outer)?;

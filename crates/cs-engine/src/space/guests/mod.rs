@@ -306,6 +306,7 @@ pub(crate) fn guest_problems(cx: &Context, spaces: &Spaces, inner: &Space) -> Ve
     };
     let notices = [
         filter::notice(cx, spaces, inner),
+        filter::damage_notice(spaces, inner),
         filter::late_notice(cx, spaces, inner),
         mirror::programs_notice(spaces, inner),
     ];
