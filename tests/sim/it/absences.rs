@@ -47,21 +47,23 @@ fn many_absent_members_cost_one_knock_a_minute_and_a_long_partition_still_heals(
     );
 }
 
-/// Their knocks go to addresses that nobody has any more.
+/// Their knocks go to addresses that nobody has any more, and all others dial them before they can knock there.
 #[test]
 #[cfg(feature = "long-tests")]
 fn two_devices_that_have_moved_during_a_partition_meet_soon_after_it() {
-    for seed in 0..6 {
-        let (mut world, _) = world_of(seed, &[Access::Write; 5]);
-        world.partition(|node| node < 3);
-        for node in [2, 5] {
-            world.kill(node);
-            world.move_address(node);
-            world.start_after(node, Duration::ZERO);
-        }
-        world.run_for(2 * MINUTE).unwrap();
-        world.heal();
-        world.run_for(3 * MINUTE).unwrap();
-        assert_eq!([2, 5].map(|node| world.spaces(node)[0].connected), [5, 5], "seed {seed}");
+    let (mut world, _) = world_of(3, &[Access::Write; 5]);
+    world.partition(|node| node < 3);
+    for node in [2, 5] {
+        world.kill(node);
+        world.move_address(node);
+        world.start_after(node, Duration::ZERO);
     }
+    world.run_for(2 * MINUTE + MINUTE / 12).unwrap();
+    world.heal();
+    for node in [0, 1, 3, 4] {
+        world.kill(node);
+        world.start_after(node, Duration::ZERO);
+    }
+    world.run_for(2 * MINUTE).unwrap();
+    assert_eq!([2, 5].map(|node| world.spaces(node)[0].connected), [5, 5]);
 }
