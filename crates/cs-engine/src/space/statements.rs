@@ -1,7 +1,5 @@
 //! Signs and takes control statements, and updates everything that depends on them.
 
-use std::collections::BTreeSet;
-
 use std::time::Duration;
 
 use cs_identity::control::{Action, Draft, Statement};
@@ -29,7 +27,8 @@ impl Space {
     /// statement does not stop the good ones. What depends on them is updated once for all, since
     /// that may read the whole history.
     pub(crate) fn take_statements(&mut self, cx: &mut Context, all: &[ByteVec]) -> (bool, Result<(), Fault>) {
-        let (before, were_void) = (self.replica.members.graph.len(), self.void_peers());
+        let (before, were_void) =
+            (self.replica.members.graph.len(), credentials::void_peers(&self.replica, &self.links));
         let insert = |bytes: &ByteVec| {
             let Some(signed) = self.replica.verify_statement(bytes)? else { return Ok(()) };
             if self.replica.members.is_own(&signed.author) {
@@ -39,14 +38,10 @@ impl Space {
         };
         let fault = all.iter().map(insert).fold(Ok(()), Result::and);
         // Only now may it be known that a peer was admitted by a device that was being revoked.
-        for peer in self.void_peers().difference(&were_void) {
+        for peer in credentials::void_peers(&self.replica, &self.links).difference(&were_void) {
             credentials::tell_revoked(cx, &self.replica, &self.links, *peer);
         }
         (self.replica.members.graph.len() > before, self.absorb_statements(cx, before).and(fault))
-    }
-
-    fn void_peers(&self) -> BTreeSet<NodeId> {
-        self.links.keys().copied().filter(|peer| self.replica.members.has_void_grant(peer)).collect()
     }
 
     /// Signs a control statement with this device's key, applies it, and sends it to peers.

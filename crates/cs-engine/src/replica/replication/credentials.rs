@@ -1,5 +1,7 @@
 //! Sends statements to peers that cannot reconcile yet, or no longer may.
 
+use std::collections::BTreeSet;
+
 use cs_identity::control::{Action, ControlGraph, Statement};
 use cs_identity::{NodeId, OpId, Rights, Signed, Unverified};
 use cs_proto::wire::Message;
@@ -72,6 +74,11 @@ pub(crate) fn tell_revoked(cx: &mut Context, replica: &Replica, links: &Links, w
     for credentials in in_parts(cuts.chain(forks)) {
         send_open(cx, replica, links, who, credentials);
     }
+}
+
+/// Returns the linked peers that have lost their rights without a revocation of their own grants.
+pub(crate) fn void_peers(replica: &Replica, links: &Links) -> BTreeSet<NodeId> {
+    links.keys().copied().filter(|peer| replica.members.has_void_grant(peer)).collect()
 }
 
 /// Whether statements revoke a grant that this device still has. A device that has missed the statements before them
