@@ -454,6 +454,26 @@ fn the_restore_of_a_directory_leaves_out_what_was_deleted_after_the_invitation_a
 }
 
 #[test]
+fn a_directory_that_was_deleted_before_its_guests_had_a_file_is_theirs_after_a_restore() {
+    let (mut world, _) = world_of(32, &[]);
+    world.edit(0, "/d", &["p"], |vfs| vfs.make_dir(&path("p")).unwrap());
+    assert_eq!(world.add_machine(), 1);
+    rest(&mut world);
+    invite(&mut world, None);
+    world.run_for(Duration::from_secs(5)).unwrap();
+    Device(&mut world, 0).remove("p");
+    world.run_for(Duration::from_secs(20)).unwrap();
+    world
+        .ask(0, Request::Restore { space: Some("d".into()), path: "p".into(), version: None })
+        .unwrap()
+        .unwrap();
+    world.run_for(Duration::from_secs(20)).unwrap();
+    put(&mut world, 0, "p/new", b"first");
+    join(&mut world, 1, None);
+    assert_eq!(of_guest(&world, 1, "new").as_deref(), Some("first"));
+}
+
+#[test]
 fn a_restore_that_has_only_such_files_says_why_nothing_comes_back() {
     let (mut world, _) = world_with_past(31);
     join(&mut world, LATER, None);

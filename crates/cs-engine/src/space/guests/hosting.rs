@@ -235,8 +235,10 @@ fn mind_folder(cx: &mut Context, part: &mut Space, others: &Spaces) {
         if is_adopted && (!is_wanted || !is_kept || !is_there && part.files.has_failed()) {
             close_folder(cx, part);
         }
-        // The outer folder may have made the directory again, and so without the marker of the part.
-        part.files.is_vouched_for = is_adopted && part.files.has_failed() && is_complete(part);
+        // The outer folder may have made the directory again, and so without the marker of the part. The creator
+        // recognises it by its files, if it has any.
+        let may_vouch = is_adopted || part.tree.totals().files == 0;
+        part.files.is_vouched_for = may_vouch && part.files.has_failed() && is_complete(part);
         return;
     }
     // A host without the history lacks files that the others pass on.
