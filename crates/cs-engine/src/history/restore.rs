@@ -70,7 +70,8 @@ impl Past<'_> {
 
     /// Whether all that was deleted below a directory is from before its guests came.
     pub(crate) fn hides_from_guests(&self, dir: &RelPath) -> bool {
-        let gone = self.deletions_below(dir);
+        let mut gone = self.deletions_below(dir);
+        gone.retain(|(path, ..)| path != dir);
         !gone.is_empty() && self.since_guests(gone).is_empty()
     }
 
