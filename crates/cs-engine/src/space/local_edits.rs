@@ -406,7 +406,9 @@ pub(super) fn without_damage(
     mut file: FileVersion,
     deps: &[OpId],
 ) -> FileVersion {
-    if deps.contains(&UNKNOWN_BASE) || space.files.has_older_index {
+    // A salvage may have lost the version that has brought the file to its path.
+    let may_seem_new = deps.is_empty() && space.files.lacks_index();
+    if deps.contains(&UNKNOWN_BASE) || space.files.has_older_index || may_seem_new {
         let mut change = LocalChange { path: file.path.clone(), base: Vec::new(), content: file.content };
         set_damage_aside(space, cx, &mut change);
         file.content = change.content;
