@@ -42,6 +42,12 @@ impl Filter {
         !self.surveys.is_empty()
     }
 
+    /// Returns the paths that wait for more than a survey. A new part has all its files in those.
+    fn lasting(&self) -> impl Iterator<Item = &RelPath> {
+        let in_survey = BTreeSet::from_iter(self.surveys.values().flatten());
+        self.withheld.iter().filter(move |path| !in_survey.contains(path))
+    }
+
     fn end_surveys(&mut self) {
         self.surveys.clear();
         self.surveyed.clear();
@@ -236,7 +242,7 @@ fn note_surveyed(cx: &mut Context, part: &mut Space, by: SpaceId, ticket: u64) {
 
 /// Names the files that guests do not get, although the outer space has them in their directory.
 pub(super) fn notice(cx: &Context, spaces: &Spaces, part: &Space) -> Option<Condition> {
-    let withheld = part.guest_share.filter.withheld.iter();
+    let withheld = part.guest_share.filter.lasting();
     let paths = Vec::from_iter(withheld.filter(|path| is_saved_elsewhere(cx, spaces, part, path)));
     let text = || {
         format!(
@@ -250,7 +256,7 @@ pub(super) fn notice(cx: &Context, spaces: &Spaces, part: &Space) -> Option<Cond
 
 /// Names the files that guests lack, or do not get in their newest version, because of damage.
 pub(super) fn damage_notice(spaces: &Spaces, part: &Space) -> Option<Condition> {
-    let withheld = part.guest_share.filter.withheld.iter();
+    let withheld = part.guest_share.filter.lasting();
     let paths = Vec::from_iter(withheld.filter(|path| is_damaged_outside(spaces, part, path)));
     let text = || format!("Guests do not get these while they are damaged: {}.", named(&paths));
     let remedy = "Connect a device with a good copy.";
@@ -262,8 +268,7 @@ pub(super) fn late_notice(cx: &Context, spaces: &Spaces, part: &Space) -> Option
     let outer = spaces.get(&part.guest_share.place()?.outer)?;
     let admissions = part.replica.members.admissions_without_past();
     let awaited = |path| Some((path, late::awaited_host(cx, (part, outer), &admissions, path)?));
-    let (paths, hosts): (Vec<_>, Vec<_>) =
-        part.guest_share.filter.withheld.iter().filter_map(awaited).unzip();
+    let (paths, hosts): (Vec<_>, Vec<_>) = part.guest_share.filter.lasting().filter_map(awaited).unzip();
     let host = cx.called(hosts.first()?);
     let text = format!(
         "Guests do not get these yet, since {host} may have deleted them before they came: {}.",
