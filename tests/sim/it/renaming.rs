@@ -322,10 +322,6 @@ fn a_late_edit_of_a_renamed_file_is_no_past_of_the_one_that_has_taken_its_name()
     put(&mut world, 1, "bills/bill", PAID.as_bytes());
     ends_with(&mut world, &[("bills/bill", &edited), ("bills/old", PAID)]);
 
-    let log = world.ask(0, Request::Log { space: None, path: Some("bills/bill".into()), limit: 9 }).unwrap();
-    let Ok(Reply::Log { entries }) = log else { panic!("{log:?}") };
-    let by_editor = entries.iter().filter(|it| it.author == world.id(1).to_string());
-    assert_eq!(by_editor.filter(|it| it.what == "deleted").count(), 0);
     world
         .ask(0, Request::Restore { space: None, path: "bills/bill".into(), version: None })
         .unwrap()

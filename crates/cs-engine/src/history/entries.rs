@@ -10,7 +10,6 @@ use cs_store::Operation;
 use crate::base::changes::Span;
 use crate::base::context::Context;
 use crate::base::text::show;
-use crate::files::View;
 use crate::files::groups::is_seal;
 use crate::files::renames::former_names;
 use crate::files::tree::{Head, Tree};
@@ -68,8 +67,6 @@ fn signed_lines(
     }
     let prefix = only.map_or(Some(BlindPath::root()), |path| replica.keys.blind(path)?.ok());
     let all = prefix.iter().flat_map(|prefix| cx.store.operations_under(&replica.id, prefix));
-    let of_another = only.map(|path| View::new(tree, replica).of_departed_file(cx, path)).unwrap_or_default();
-    let all = all.filter(|it| !of_another.contains(&it.id()));
     let former = only
         .into_iter()
         .flat_map(|path| former_names(cx, replica, path).filter(move |(name, _)| name != path));
