@@ -608,6 +608,21 @@ fn a_guest_inside_the_directory_of_another_gets_no_directory_that_takes_its_name
     }
 }
 
+#[test]
+fn a_new_guest_gets_the_intact_content_of_a_file_whose_damage_nothing_had_read() {
+    let (mut world, outer) = world_of(5, &[Access::Write]);
+    put(&mut world, 0, &inside("a"), b"intact");
+    world.run_for(90 * SECOND).unwrap();
+    assert!(world.directory(0, "/d").unwrap().damage(&path(&inside("a")), 0));
+    assert_eq!(world.add_machine(), GUEST);
+    world.run_for(3 * SECOND).unwrap();
+    let choices = InviteWith { space: Some(outer), path: Some(PART.into()), ..InviteWith::default() };
+    let ticket = invite(&mut world, choices).invitation;
+    world.ask(GUEST, Request::Join { ticket, folder: Some("/g".into()), limit_s: None }).unwrap().unwrap();
+    world.run_for(30 * SECOND).unwrap();
+    assert_eq!(everywhere(&world, "a"), same("intact"));
+}
+
 /// Returns a world whose guest has come after damage that nothing had read. n1 has the only good copy, and is away.
 fn world_with_unread_damage() -> World {
     let (mut world, outer) = world_of(5, &[Access::Write]);
@@ -628,7 +643,7 @@ fn world_with_unread_damage() -> World {
 }
 
 #[test]
-fn a_new_guest_gets_the_intact_content_of_a_file_whose_damage_nothing_had_read() {
+fn it_gets_that_content_once_the_only_good_copy_is_back() {
     let mut world = world_with_unread_damage();
     world.start_after(1, Duration::ZERO);
     world.run_for(60 * SECOND).unwrap();
