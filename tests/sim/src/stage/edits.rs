@@ -52,10 +52,6 @@ impl Stage {
             is_done = edit(vfs, self.stamp);
             // A device without the history makes that directory again, which can count as a merge of two.
             self.model.may_have_lost_guest_dir |= lacks_guest_dir && vfs.stat(&path(GUEST_DIR)).is_ok();
-            // Without an index, it also has no file that could show which directory it has.
-            self.model.may_have_lost_guest_dir |= is_late
-                && self.model.without_index.contains(&node)
-                && paths.iter().any(|it| guest_dir_of(it).is_some());
             // This device does not have the directory of guests under that name, so its user makes another one.
             for dir in missing.into_iter().filter(|dir| vfs.stat(&path(dir)).is_ok()) {
                 self.model.vacated.insert((node, dir.to_owned()));
