@@ -109,6 +109,11 @@ pub(crate) fn first_broken(vfs: &MemVfs) -> Option<String> {
     vfs.contents().into_keys().map(|name| name.to_string()).find(|name| is_broken(name) == Some(true))
 }
 
+/// Returns the ID of the first commit of a repository, whose name ends with a slash.
+pub(crate) fn first_commit(vfs: &MemVfs, repository: &str) -> Option<String> {
+    commits(vfs, repository).last()
+}
+
 /// Returns the working files of commits, each with the number of its commit.
 pub(crate) fn working_files(vfs: &MemVfs) -> Vec<(String, u64)> {
     let names = vfs.contents().into_keys().map(|name| name.to_string());

@@ -140,6 +140,8 @@ pub enum Breach {
     MoreReaders,
     #[error("git would run a program that nobody has allowed")]
     ProgramRuns,
+    #[error("a hook or setting is in another repository than that of its author")]
+    ProgramStrayed,
     #[error("a guest has a file that is not for it")]
     GuestGotMore,
     #[error("a revoked device has a new file")]

@@ -12,7 +12,7 @@ use crate::base::event::Event;
 use crate::base::text::named;
 use crate::files::gate::Instruction;
 use crate::files::paths::PathState;
-use crate::files::renames::former_names;
+use crate::files::renames::{RENAMES_MAX, former_names, renamed_from};
 use crate::files::tree::{Head, PathNode, Tree};
 use crate::files::versions::file_versions;
 use crate::files::{Files, View};
@@ -170,10 +170,16 @@ impl View<'_> {
         }
     }
 
-    /// Allows the future programs of the devices that wrote a path.
+    /// Allows the future programs of the devices that wrote a path. This one may only have renamed it.
     pub(crate) fn trust_authors(&self, cx: &mut Context, path: &RelPath) {
+        let replica = self.replica;
         for head in sides(self.tree, path) {
-            cx.store.put_local(&self.trust_key(&head.author), &[]);
+            let original = |id: &OpId| Some(renamed_from(cx, replica, &replica.stored_version(cx, id)?)?.0);
+            let originals = std::iter::successors(original(&head.id), original).take(RENAMES_MAX);
+            let authors = originals.filter_map(|id| replica.stored_operation(cx, &id));
+            let authors = authors.map(|it| replica.members.device_of(&it.author));
+            let author = std::iter::once(head.author).chain(authors).find(|it| *it != cx.me);
+            author.iter().for_each(|it| cx.store.put_local(&self.trust_key(it), &[]));
         }
     }
 

@@ -13,6 +13,7 @@ use crate::files::comparison::Compared;
 use crate::files::deletions::guard::Amount;
 use crate::files::gate::Instruction;
 use crate::files::reasons::Intent;
+use crate::files::renames::lineage;
 use crate::files::{FolderState, View, merging};
 use crate::replica::Body;
 use crate::replica::body::KIND_FILE;
@@ -111,6 +112,8 @@ impl Space {
         let base = self.merging.named_by_folder(&change.path, &change.base);
         let has_left = self.merging.renamed.has_left(change);
         let (version, mut deps) = self.file_view().version_of(cx, &self.files, change, (&base, has_left));
+        let of_namesake = settings_of_namesake(cx, self, change);
+        deps.retain(|id| !of_namesake.contains(id));
         // Without an index, a restored log cannot tell whether it has lost the base.
         let is_in_doubt = self.files.is_rebuilding_index() && self.signer.check_not_restored().is_err();
         let base = if is_in_doubt && base.is_empty() { vec![UNKNOWN_BASE] } else { base };
@@ -439,6 +442,23 @@ fn is_own_rename(cx: &Context, space: &Space, change: &LocalChange, known: &[OpI
         || space.file_view().has_lost(&[source])
         || space.merging.following.may_leave(&change.path)
         || space.tree.conflicts().contains(&change.path)
+        || !settings_of_namesake(cx, space, change).is_empty()
+}
+
+/// Returns the hooks or settings that wait at the path to which the user has renamed another. They belong to the
+/// repository that had this name, also if they are equal.
+fn settings_of_namesake(cx: &Context, space: &Space, change: &LocalChange) -> Vec<OpId> {
+    let source = space.merging.renamed.source_of(change);
+    let node = source
+        .filter(|_| space.files.groups.is_setting(&change.path))
+        .and_then(|_| space.tree.node(&change.path));
+    let Some(node) = node else { return Vec::new() };
+    let waiting =
+        node.heads().iter().filter(|it| it.content != Content::Deleted && !node.on_disk.contains(&it.id));
+    waiting
+        .map(|it| it.id)
+        .filter(|id| !lineage(cx, &space.replica, *id).any(|it| Some(it) == source))
+        .collect()
 }
 
 /// Tells the folder the versions of its changes. A file that was found with fewer readers than its version has

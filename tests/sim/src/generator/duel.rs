@@ -29,9 +29,10 @@ pub(super) fn duel(draw: &mut Draw) -> Vec<Step> {
     let mut devices = draw.all(&[Role::Device]).into_iter().cycle();
     let Some((first, second)) = devices.next().zip(devices.next()) else { return Vec::new() };
     let mut duel = Duel { kind: draw.chance.pick(&kinds), is_wrapped: draw.chance.one_in(4), draw };
-    let opening =
-        [duel.edit(first, 0), duel.edit(second, 1), Action::Rest, Action::Partition { sides: 1 << first }];
-    let mut steps = Vec::from(opening.map(|action| Step { after_ms: 500, action }));
+    let mut opening = vec![duel.edit(first, 0), duel.edit(second, 1), Action::Rest];
+    opening.extend((0..2).filter_map(|name| duel.program([first, second], name)));
+    opening.push(Action::Partition { sides: 1 << first });
+    let mut steps = Vec::from_iter(opening.into_iter().map(|action| Step { after_ms: 500, action }));
     let mut sides = [first, second].map(|node| (node, BTreeSet::from([0, 1])));
     let has_swaps = duel.draw.has(Feature::Swaps);
     for _ in 0..2 + duel.draw.chance.below(4) {
@@ -114,9 +115,21 @@ impl Duel<'_> {
     }
 
     fn edit(&mut self, node: usize, name: usize) -> Action {
-        let inner = if self.is_wrapped { format!("/{}", self.kind.name(0)) } else { String::new() };
-        let path = self.path(name) + &inner;
+        let path = self.thing(name);
         edit_of(self.draw, self.kind, (node, 0), path)
+    }
+
+    /// Perhaps gives a repository a program, which waits on the other device.
+    fn program(&mut self, devices: [usize; 2], name: usize) -> Option<Action> {
+        (self.kind == Kind::Repository && self.draw.chance.one_in(2)).then(|| {
+            let (node, is_hook) = (self.draw.chance.pick(&devices), self.draw.chance.one_in(2));
+            Action::AddProgram { node, space: 0, path: self.thing(name), is_hook }
+        })
+    }
+
+    fn thing(&self, name: usize) -> String {
+        let inner = if self.is_wrapped { format!("/{}", self.kind.name(0)) } else { String::new() };
+        self.path(name) + &inner
     }
 
     fn path(&self, name: usize) -> String {

@@ -126,7 +126,7 @@ impl Stage {
                     && vfs.is_some_and(|vfs| vfs.created_ns(&scene::path(&path)).is_none());
                 let is_in_doubt = may_have_left
                     || self.model.without_index.contains(&node)
-                    || self.model.clocks_set_back.contains(&node)
+                    || self.model.clocks_set_back.contains(&node) && self.model.has_private_dir(node)
                     || self.model.names(&path).len() > 1
                     || self.world.ledger.arrived.contains_key(&path);
                 if !may_be_ignored(&path) && is_in_doubt {
@@ -230,6 +230,8 @@ impl Stage {
         if !self.world.places().is_empty() {
             self.world.run_for(STORE_PAUSE_MAX)?;
         }
+        // The folders can be equal before the outer space has seen the last change of a guest.
+        self.world.scan(node)?;
         let Some(preview) = self.world.preview(node, Some(id.clone()), self.moments[at].unix_ms)? else {
             return Ok(false);
         };
@@ -292,7 +294,7 @@ impl Stage {
     }
 
     /// Whether users have overwritten a file in each folder that had it, and there is no backup.
-    fn has_no_copy(&self, mark: &Mark, space: usize) -> bool {
+    pub(super) fn has_no_copy(&self, mark: &Mark, space: usize) -> bool {
         let is_kept = |save: &Save| {
             // A device that frees a file keeps no old version of it.
             let mut keeping =

@@ -8,7 +8,7 @@ use cs_proto::build;
 
 use super::{Stage, dir};
 use crate::model::FolderId;
-use crate::programs::{add_program, programs_in, settings, text};
+use crate::programs::{add_program, first_commit, programs_in, settings, text};
 use crate::{Breach, Violation};
 
 /// A running device has scanned a change after this time.
@@ -18,6 +18,8 @@ const SCAN: Duration = Duration::from_millis(500);
 pub(super) struct Hooks {
     /// The machine whose user has added each program, by its stamp.
     authors: BTreeMap<u64, usize>,
+    /// The first commit of the repository to which each was added.
+    repositories: BTreeMap<u64, String>,
     /// The stamp at which the user of each machine has last allowed programs.
     allowed_at: BTreeMap<usize, u64>,
     /// The texts of the hooks and settings that each folder had at the last rest.
@@ -39,6 +41,9 @@ impl Hooks {
 impl Stage {
     pub(super) fn add_program(&mut self, folder: FolderId, repository: &str, is_hook: bool) -> bool {
         self.hooks.authors.insert(self.stamp + 1, folder.0);
+        let files = self.world.directory(folder.0, &dir(folder.1));
+        let first = files.and_then(|it| first_commit(it, &format!("{repository}/")));
+        self.hooks.repositories.extend(first.map(|first| (self.stamp + 1, first)));
         self.as_user(folder, &[repository], |vfs, number| add_program(vfs, repository, number, is_hook))
     }
 
@@ -86,6 +91,33 @@ impl Stage {
         Ok(())
     }
 
+    /// Checks that renames have put no program into a repository that lacks the commits of its own.
+    pub(super) fn check_repositories_of_programs(&self) -> Result<(), Violation> {
+        if self.may_have_removed() {
+            return Ok(());
+        }
+        for folder @ (node, space) in self.folders_with_programs() {
+            let Some(files) = self.world.directory(node, &dir(space)) else { continue };
+            for (path, settings) in self.settings(folder) {
+                let (top, _) = path.rsplit_once(".git/").expect("it is in a git directory");
+                let is_lacking =
+                    |first: &String| text(files, &format!("{top}.git/objects/{first}")).is_none();
+                if programs_in(&settings).filter_map(|it| self.hooks.repositories.get(&it)).any(is_lacking) {
+                    return Err(Breach::ProgramStrayed.at(node, &path));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether a user may have removed a part of a repository, or has decided between two.
+    fn may_have_removed(&self) -> bool {
+        let removals =
+            ["Delete", "Remove", "Free", "Purge", "SetBack", "LoseIndex", "DamageLog", "EvictAtOnce"];
+        removals.iter().any(|action| self.done.contains(*action))
+            || self.world.ledger.decided.iter().any(|path| path.contains(".git"))
+    }
+
     pub(super) fn note_hooks_at_rest(&mut self) {
         self.hooks.has_hidden_rename = false;
         let held = |folder| (folder, self.settings(folder).into_values().collect());
@@ -95,12 +127,10 @@ impl Stage {
     /// Checks that no repository lacks a `config` that waits, and no other waiting file whose text the folder had, or
     /// the beginning of that. Only renames can have taken it, unless a user has removed something.
     fn check_stand_ins(&mut self, folder @ (node, space): FolderId) -> Result<(), Violation> {
-        let may_be_gone =
-            ["Delete", "Remove", "Free", "Purge", "SetBack", "LoseIndex", "DamageLog", "EvictAtOnce"];
         let may_be_unscanned = ["Kill", "Stop", "CutPower", "Sleep", "LoseEvents"];
-        if may_be_gone.iter().chain(&may_be_unscanned).any(|action| self.done.contains(*action))
+        if may_be_unscanned.iter().any(|action| self.done.contains(*action))
             || self.hooks.has_hidden_rename
-            || self.world.ledger.decided.iter().any(|path| path.contains(".git"))
+            || self.may_have_removed()
         {
             return Ok(());
         }

@@ -98,19 +98,25 @@ impl Stage {
         }
     }
 
-    /// Returns the files that users have replaced on devices which have not been able to tell this one.
+    /// Returns the files that users have replaced on devices which have not been able to tell this one, or to send
+    /// the new content. `safe` does not vouch for old versions.
     fn replaced_unheard(&mut self, folder: FolderId, id: &str) -> Vec<String> {
         let entries = self.world.entries(folder.0, id);
-        let mut current = BTreeSet::new();
-        for entry in entries.into_iter().filter(|it| !it.pending) {
-            if !entry.conflict || self.lacks_a_version(folder.0, id, &entry.path) {
+        let (mut current, mut awaited) = (BTreeSet::new(), BTreeSet::new());
+        for entry in entries {
+            if entry.pending {
+                awaited.extend((!entry.conflict).then_some(entry.path));
+            } else if !entry.conflict || self.lacks_a_version(folder.0, id, &entry.path) {
                 current.insert(entry.path);
             }
         }
         let is_replaced = |mark| self.model.saves.get(mark).is_some_and(|save| save.is_replaced);
         let listing = self.model.listings.get(&folder).into_iter().flatten();
         listing
-            .filter(|(mark, path)| is_replaced(mark) && current.contains(path))
+            .filter(|(mark, path)| {
+                is_replaced(mark) && current.contains(path)
+                    || awaited.contains(path) && self.has_no_copy(mark, folder.1)
+            })
             .map(|(_, path)| path.clone())
             .collect()
     }

@@ -383,6 +383,7 @@ impl Stage {
         self.observe_hubs()?;
         let took = converged?;
         self.model.saves.values_mut().for_each(|save| save.is_scanned = true);
+        self.check_repositories_of_programs()?;
         self.note_hooks_at_rest();
         self.model.without_index.clear();
         self.model.unread_damage.clear();

@@ -1,18 +1,19 @@
 //! Gives a side of a group another name: the one that the other side has renamed it to, or one of its own.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cs_folder::{Content, Departure, FileVersion, Origin, RelPath};
 use cs_identity::OpId;
 
 use crate::base::context::Context;
+use crate::files::View;
 use crate::files::groups::kinds::{DOT_GIT, Kind, Role};
 use crate::files::groups::ledger::Sealed;
-use crate::files::groups::marks::{Weight, device};
+use crate::files::groups::marks::{State, Weight, device};
 use crate::files::groups::sides::{Write, content, data, has_same_data, ids, is_of};
 use crate::files::groups::{Members, with_mark};
 use crate::files::merging::beside::beside;
-use crate::files::renames::{RENAMES_MAX, renamed_from};
+use crate::files::renames::{RENAMES_MAX, lineage, renamed_from};
 use crate::files::tree::{Head, PathNode};
 use crate::files::versions::file_versions;
 use crate::replica::drafts::past_of;
@@ -63,7 +64,12 @@ impl Members<'_> {
                 matches!(role, Role::Working | Role::Setting) && !there.same_data(base) && !has_followed;
             // The other side may have dropped an object that the new state needs.
             let is_needed = role == Role::State || role == Role::Object && *own != Content::Deleted;
+            // The first side has renamed this file alone, since the others were equal under both names.
+            let departure =
+                versions.sides()[0].as_ref().and_then(|it| self.view.replica.stored_version(cx, &it.id));
+            let is_moved = departure.and_then(|it| it.departure()).is_some_and(|(_, to)| to == new);
             if !(own.same_data(base) && !is_needed
+                || is_moved && *own == Content::Deleted
                 || own.same_data(there)
                 || is_edited && *own == Content::Deleted)
             {
@@ -109,22 +115,64 @@ impl Members<'_> {
         self.visit(self.kind.inner(self.root), |path, node, role| {
             let own = node.heads().iter().find(|it| it.author == cx.me && it.content != Content::Deleted);
             let own = own.filter(|it| !has_left || role == Role::Setting && !node.on_disk.contains(&it.id));
-            let Some((own, new)) = own.zip(path.moved(self.root, &to)) else { return };
-            let there = tree.node(&new).map(|node| node.heads()).unwrap_or_default();
-            // A setting may have been changed before its rename, or with it.
-            let is_unchanged = |it: &Head| role != Role::Setting || self.follows_data(cx, own, &it.content);
-            let is_copy = |it: &Head| self.view.is_arrival(cx, &it.id) && is_unchanged(it);
-            let is_free = there.iter().all(|it| it.content == Content::Deleted || is_copy(it));
-            // A setting that both have changed becomes a conflict.
-            if (is_free && role != Role::State || role == Role::Setting)
-                && !there.iter().any(|it| it.content.same_data(&own.content))
-            {
-                let copy = with_mark(self.follower(new, Some(own), role), &to, self.kind, Weight::Minor);
-                writes.push((copy, if is_free { ids(there) } else { Vec::new() }));
-            }
+            let Some(own) = own else { return };
+            writes.extend(self.minor_copy(cx, (&path, role), own, &to));
             writes.push((self.marked(self.copied(path, None), Weight::Minor), ids(node.heads())));
         });
         (!writes.is_empty()).then(|| self.left_for(writes, Some(&to)))
+    }
+
+    /// The same if another repository has the old name by `tip`, which the folder has not applied. Objects and
+    /// directories stay there too, since that one may need them.
+    pub(super) fn minor_followers_before_reuse(
+        &self,
+        cx: &Context,
+        tip: &Sealed,
+        here: &State,
+    ) -> Option<Vec<Write>> {
+        let to = self.root_after_change(cx, |it| {
+            let [applied, newest] = [here, tip.state()].map(|state| state.changes.of(device(&it.author)));
+            applied < it.clock && it.clock <= newest && self.ledger.came_with_major(&it.author, it.clock)
+        })?;
+        let mut writes = Vec::new();
+        self.visit(self.kind.inner(self.root), |path, node, role| {
+            let is_unseen = |it: &&Head| it.author == cx.me && !is_of(tip, it);
+            let own = node.heads().iter().filter(is_unseen).find(|it| node.on_disk.contains(&it.id));
+            let Some(own) = own.filter(|it| it.content != Content::Deleted) else { return };
+            writes.extend(self.minor_copy(cx, (&path, role), own, &to));
+            if matches!(role, Role::Setting | Role::Note) && own.content != Content::Dir {
+                writes.push((self.marked(self.copied(path, None), Weight::Minor), vec![own.id]));
+            }
+        });
+        (!writes.is_empty()).then(|| self.left_for(writes, Some(&to)))
+    }
+
+    /// Returns the copy of a version for the new root of its repository, if that needs one.
+    pub(super) fn minor_copy(
+        &self,
+        cx: &Context,
+        (path, role): (&RelPath, Role),
+        version: &Head,
+        root: &RelPath,
+    ) -> Option<Write> {
+        let (View { replica, tree, .. }, new) = (self.view, path.moved(self.root, root)?);
+        let mut there = tree.node(&new).map(|node| node.heads().to_vec()).unwrap_or_default();
+        let is_setting = role == Role::Setting && version.content != Content::Dir;
+        if is_setting {
+            // Any other file there is a conflict, or is about to follow its own repository.
+            let past = BTreeSet::from_iter(lineage(cx, replica, version.id));
+            let is_same_file = |it: &Head| lineage(cx, replica, it.id).any(|id| past.contains(&id));
+            there.retain(|it| it.content == Content::Deleted || is_same_file(it));
+        }
+        if role == Role::State || there.iter().any(|it| it.content.same_data(&version.content)) {
+            return None;
+        }
+        // A setting may have been changed before its rename, or with it.
+        let is_unchanged = |it: &Head| !is_setting || self.follows_data(cx, version, &it.content);
+        let is_copy = |it: &Head| self.view.is_arrival(cx, &it.id) && is_unchanged(it);
+        let is_free = there.iter().all(|it| it.content == Content::Deleted || is_copy(it));
+        let copy = with_mark(self.follower(new, Some(version), role), root, self.kind, Weight::Minor);
+        (is_free || is_setting).then(|| (copy, if is_free { ids(&there) } else { Vec::new() }))
     }
 
     /// Whether a version follows one with this data, also under a former name.

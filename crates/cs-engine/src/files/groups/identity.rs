@@ -28,6 +28,25 @@ impl Members<'_> {
         if self.kind == Kind::Git { to.parent() } else { Some(to) }
     }
 
+    /// Returns the root that a repository has now, if one of the versions of a change has renamed it.
+    pub(super) fn root_after_change(
+        &self,
+        cx: &Context,
+        is_of_change: impl Fn(&Head) -> bool,
+    ) -> Option<RelPath> {
+        let View { replica, tree, .. } = self.view;
+        let new_name = |name: &RelPath| {
+            let versions = tree.has_departure(name).then(|| file_versions(cx, replica, tree, name))?;
+            let rename = versions.iter().find(|it| is_of_change(it) && self.view.is_departure(cx, &it.id))?;
+            self.view.name_after(cx, rename)
+        };
+        let anchor = self.kind.anchor(self.root).filter(|_| self.kind == Kind::Git)?;
+        let top = self.top().filter(|top| *top != anchor);
+        let by_top = top.and_then(|top| self.root.moved(&top, &new_name(&top)?));
+        let by_anchor = || new_name(&anchor).filter(|it| it.name() == anchor.name())?.parent();
+        by_top.or_else(by_anchor).filter(|root| root != self.root)
+    }
+
     /// Returns the root that the first side has given to the group of the second. `None` also if the second side has
     /// none, or another group that has taken its name.
     pub(super) fn root_after_rename(
@@ -60,7 +79,7 @@ impl Members<'_> {
     /// such as a clone.
     fn root_before_reuse(&self, cx: &Context, sides: [&Sealed; 2]) -> Option<(RelPath, OpId)> {
         let (top, rename) = (self.top()?, self.unseen_rename(cx, sides)?);
-        let to = self.view.present_name(cx, &top, rename.clock.saturating_sub(1)).filter(|to| *to != top)?;
+        let to = self.view.name_after(cx, &rename).filter(|to| *to != top)?;
         let root = if top.holds(self.root) { self.root.moved(&top, &to) } else { to.parent() };
         Some((root?, rename.id))
     }

@@ -275,7 +275,11 @@ impl Review<'_, '_> {
             held.versions.join(&self.members.versions_here(cx, &state));
             let corrections = self.members.corrections(cx, self.planner.files, &held);
             is_major |= !corrections.is_empty();
-            let waiting = [self.members.settings_of_deleted(cx), self.members.settings_of_returned(cx)];
+            let waiting = [
+                self.members.settings_of_deleted(cx),
+                self.members.settings_of_renamed(cx, &state),
+                self.members.settings_of_returned(cx),
+            ];
             self.effects.actions.extend(corrections.into_iter().chain(waiting.concat()).map(Action::Write));
             if is_major {
                 state = held;
@@ -317,7 +321,10 @@ impl Review<'_, '_> {
             self.progress.has_news = true;
             return false;
         }
-        let followers = tip.filter(|_| may_write).and_then(|tip| self.members.minor_followers(cx, tip));
+        let followers = tip.filter(|_| may_write).and_then(|tip| {
+            let before_reuse = || self.members.minor_followers_before_reuse(cx, tip, self.progress.here()?);
+            self.members.minor_followers(cx, tip).or_else(before_reuse)
+        });
         let choices = followers.unwrap_or_else(|| self.choices(cx, tip, may_write));
         if !choices.is_empty() && may_write {
             self.effects.actions.extend(choices.into_iter().map(Action::Write));

@@ -1,4 +1,4 @@
-//! Lets the hooks and settings that wait for consent leave and return with their repository. No scan can find them.
+//! Lets the hooks and settings that wait for consent leave, move and return with their repository. No scan can find them.
 
 use cs_folder::{Content, FileVersion};
 
@@ -6,8 +6,8 @@ use crate::base::context::Context;
 use crate::files::View;
 use crate::files::groups::Members;
 use crate::files::groups::kinds::{Kind, Role};
-use crate::files::groups::marks::Weight;
-use crate::files::groups::sides::{Write, ids};
+use crate::files::groups::marks::{State, Weight, device};
+use crate::files::groups::sides::{Write, data, ids};
 use crate::files::tree::Head;
 use crate::files::versions::file_versions;
 
@@ -29,7 +29,31 @@ impl Members<'_> {
         waiting.map(|(path, node, _)| (deletion(path), ids(node.heads()))).collect()
     }
 
-    /// Returns the versions that undo those deletions, if the repository had only been moved out of the folder.
+    /// Returns the versions that take them along, if the user has renamed it. The folder had the state `here`.
+    pub(super) fn settings_of_renamed(&self, cx: &Context, here: &State) -> Vec<Write> {
+        let sealed = self.ledger.last_seal(&cx.me).map_or(0, |it| it.clock);
+        // A change that the folder has not applied may have put another repository here.
+        let is_applied = |Head { author, clock, .. }: &Head| {
+            let next = self.ledger.major_after(author, here.changes.of(device(author)));
+            *author == cx.me || next.is_none_or(|next| *clock < next)
+        };
+        let mut writes = Vec::new();
+        self.visit(self.kind.inner(self.root), |path, node, role| {
+            let is_waiting = |it: &&Head| {
+                role == Role::Setting && data(&it.content).is_some() && !node.on_disk.contains(&it.id)
+            };
+            for waiting in node.heads().iter().filter(is_waiting).filter(|it| is_applied(it)) {
+                let is_later = |it: &Head| it.author == cx.me && it.clock > sealed.max(waiting.clock);
+                let Some(to) = self.root_after_change(cx, is_later) else { continue };
+                writes.extend(self.minor_copy(cx, (&path, Role::Setting), waiting, &to));
+                let deletion = self.marked(self.copied(path.clone(), None), Weight::Major);
+                writes.extend(self.left_for(vec![(deletion, vec![waiting.id])], Some(&to)));
+            }
+        });
+        writes
+    }
+
+    /// Returns the versions that undo the deletions, if the repository had only been moved out of the folder.
     pub(super) fn settings_of_returned(&self, cx: &Context) -> Vec<Write> {
         let View { replica, tree, .. } = self.view;
         let of_anchor = self.kind.anchor(self.root).filter(|_| self.kind == Kind::Git);

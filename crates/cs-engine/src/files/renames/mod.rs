@@ -20,6 +20,7 @@ use crate::base::context::Context;
 use crate::files::View;
 use crate::files::merging::renamed::fingerprint;
 use crate::files::tree::{Head, PathNode};
+use crate::files::versions::file_versions;
 use crate::replica::body::KIND_FILE;
 use crate::replica::drafts::past_of;
 use crate::replica::keys::document_id;
@@ -119,6 +120,14 @@ impl View<'_> {
         self.tree.node(&name).is_none_or(|node| !node.is_gone()).then_some(name)
     }
 
+    /// The same for what has left a path with the version `rename`.
+    pub(crate) fn name_after(&self, cx: &Context, rename: &Head) -> Option<RelPath> {
+        let departure = self.replica.stored_version(cx, &rename.id)?.departure()?;
+        let NewName { path, since } = self.name_by(cx, rename.clock, departure);
+        let name = self.last_name(cx, &path, since).map_or(path, |it| it.path);
+        self.tree.node(&name).is_none_or(|node| !node.is_gone()).then_some(name)
+    }
+
     /// Returns the new name of what the folder holds at a path, with the versions that belong
     /// there. `None` unless another device renamed it.
     pub(crate) fn new_name_of_held(&self, cx: &Context, path: &RelPath) -> Option<(RelPath, Vec<OpId>)> {
@@ -187,8 +196,13 @@ impl View<'_> {
         let marks = self
             .versions_after(cx, &name.path, name.since)
             .filter(|(_, it)| !self.makes_room_for(cx, it, name))
-            .filter_map(|(at, it)| Some((at, it.departure()?)));
-        let (renamed_at, (what, path)) = marks.min_by_key(|(at, _)| *at)?;
+            .filter_map(|(at, it)| Some((at, it.departure()?)))
+            .filter(|(at, (what, _))| *what != Departure::Follower || !self.is_of_namesake(cx, name, *at));
+        marks.min_by_key(|(at, _)| *at).map(|(at, departure)| self.name_by(cx, at, departure))
+    }
+
+    /// Returns the name that a departure gives.
+    fn name_by(&self, cx: &Context, renamed_at: u64, (what, path): (Departure, RelPath)) -> NewName {
         let is_it = |version: &FileVersion| match what {
             Departure::File { fingerprint: named } => fingerprint(&version.content) == named,
             _ => false,
@@ -198,7 +212,18 @@ impl View<'_> {
             .versions_after(cx, &path, renamed_at)
             .filter(|(_, it)| is_it(it) && it.departure().is_some());
         let since = arrivals.map(|(at, _)| at).min().unwrap_or(renamed_at);
-        Some(NewName { path, since })
+        NewName { path, since }
+    }
+
+    /// Whether the deletion with this hybrid time has taken another file from a name, and has left this one there.
+    fn is_of_namesake(&self, cx: &Context, name: &NewName, clock: u64) -> bool {
+        let versions = file_versions(cx, self.replica, self.tree, &name.path);
+        let Some(deletion) = versions.iter().find(|it| it.clock == clock) else { return false };
+        let taken = self.past_of(cx, deletion.id);
+        let (taken, left): (Vec<_>, Vec<_>) = versions.iter().partition(|it| taken.contains(&it.id));
+        let has_arrived_beside =
+            |it: &&Head| self.is_arrival(cx, &it.id) && !self.past_of(cx, it.id).contains(&deletion.id);
+        taken.iter().all(|it| it.clock != name.since) && left.iter().any(has_arrived_beside)
     }
 
     /// Whether a version says where the directory went whose place this one has taken.

@@ -12,6 +12,7 @@ use crate::folder::Folder;
 use crate::folder::programs::CONFIG_MAX;
 use crate::folder::programs::config::harmless_git_settings;
 use crate::index::Index;
+use crate::index::record::Entry;
 use crate::values::{FolderError, IndexError, RelPath, Stat, TMP, VfsError, own};
 
 #[derive(Debug, Default)]
@@ -99,6 +100,21 @@ pub(crate) fn is_interim(vfs: &impl Vfs, index: &mut Index, path: &RelPath) -> R
     Ok(path.name() == b"config"
         && !is_synced(index, path)?
         && read_whole(vfs, path, CONFIG_MAX).is_some_and(|file| is_as_written(&file)))
+}
+
+/// Returns the entry of a synced `config` whose place an interim file has taken, as in a swap of repositories.
+pub(crate) fn displaced_by_interim(
+    vfs: &impl Vfs,
+    index: &mut Index,
+    path: &RelPath,
+    is: &Stat,
+) -> Result<Option<Entry>, IndexError> {
+    if path.name() != b"config" {
+        return Ok(None);
+    }
+    let is_other = |was: Stat| was.size != is.size || was.inode != is.inode && was.mtime_ns != is.mtime_ns;
+    let entry = index.entry(path)?.filter(|it| it.is_present() && it.stat.is_some_and(is_other));
+    Ok(entry.filter(|_| read_whole(vfs, path, CONFIG_MAX).is_some_and(|file| is_as_written(&file))))
 }
 
 fn stat_head(vfs: &impl Vfs, config: &RelPath) -> Result<Stat, VfsError> {

@@ -10,6 +10,7 @@ use crate::disk::stubs::behind_stub;
 use crate::disk::{Vfs, stubs};
 use crate::folder::Folder;
 use crate::folder::missing::Missing;
+use crate::folder::programs::interim::displaced_by_interim;
 use crate::folder::renames::inodes::{OldName, with_old_names};
 use crate::folder::renames::{has_other_entries, stat_to_store};
 use crate::folder::spelling::{Listing, narrow, respell};
@@ -548,6 +549,12 @@ impl<F: Vfs> Folder<F> {
             scan.note(path, Why::OtherFileSystem);
             return Ok(());
         }
+        if let Some(entry) = displaced_by_interim(&self.vfs, &mut self.index, &path, &stat)? {
+            if self.waits_for_answer(&path) {
+                return Ok(());
+            }
+            self.found_missing(scan, &path, entry, sink)?;
+        }
         if self.interim.skips(&self.vfs, &mut self.index, &path)? || self.holds_back(scan, &path, &stat)? {
             return Ok(());
         }
@@ -624,7 +631,8 @@ impl<F: Vfs> Folder<F> {
         } else if self.waits_for_answer(path) {
             return Ok(());
         } else if entry.content.same_data(&content) {
-            // Only its time or its read permissions have changed.
+            // Only its time or its read permissions have changed, or an equal file has taken its place.
+            self.renames.note(path, &entry, Some(&stat), scan.unix_ms);
             entry = Entry { stat: Some(stat), content, racy, pending: true, is_chosen, ..entry };
         } else {
             self.keeping().take_from_inner(&mut scan.inner, path, &entry)?;
