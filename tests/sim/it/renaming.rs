@@ -327,6 +327,12 @@ fn a_late_edit_of_a_renamed_file_is_no_past_of_the_one_that_has_taken_its_name()
         .unwrap()
         .unwrap();
     ends_with(&mut world, &[("bills/bill", BEN), ("bills/old", PAID)]);
+
+    // Nor is that one a past of the renamed file.
+    let log = log(&mut world, Some("bills/old"));
+    assert!(log.iter().all(|it| !it.contains("bills/draft")), "{log:?}");
+    world.ask(0, Request::Restore { space: None, path: "bills/old".into(), version: None }).unwrap().unwrap();
+    ends_with(&mut world, &[("bills/bill", BEN), ("bills/old", ADA)]);
 }
 
 #[test]

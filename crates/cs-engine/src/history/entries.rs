@@ -11,11 +11,10 @@ use crate::base::changes::Span;
 use crate::base::context::Context;
 use crate::base::text::show;
 use crate::files::groups::is_seal;
-use crate::files::renames::former_names;
+use crate::files::renames::{former_names, versions_until};
 use crate::files::tree::{Head, Tree};
-use crate::replica::body::{KIND_FILE, deletes};
+use crate::replica::body::deletes;
 use crate::replica::drafts::{Draft, Edit};
-use crate::replica::keys::document_id;
 use crate::replica::{Body, Replica};
 
 /// A line and its hybrid clock. For a change of a document, also its position within an edit.
@@ -70,10 +69,7 @@ fn signed_lines(
     let former = only
         .into_iter()
         .flat_map(|path| former_names(cx, replica, path).filter(move |(name, _)| name != path));
-    let former = former.flat_map(|(name, until)| {
-        let stored = cx.store.document(&replica.id, &document_id(KIND_FILE, &replica.prefix_of(&name)));
-        stored.into_iter().rev().filter(move |it| it.clock <= until)
-    });
+    let former = former.flat_map(|(name, until)| versions_until(cx, replica, &name, until).into_iter().rev());
     let mut listed = BTreeSet::new();
     let all = all.rev().chain(former).filter(|it| listed.insert(it.id()));
     whole_edits(all.filter_map(line)).take(limit).collect()

@@ -13,8 +13,9 @@ pub(crate) use directories::OutdatedDir;
 use std::collections::BTreeSet;
 
 use cs_folder::{Content, Departure, FileVersion, RelPath};
-use cs_identity::OpId;
 use cs_identity::control::Verdict;
+use cs_identity::{OpId, Signed};
+use cs_store::Operation;
 
 use crate::base::context::Context;
 use crate::files::View;
@@ -77,8 +78,7 @@ pub(crate) fn former_names(
     path: &RelPath,
 ) -> impl Iterator<Item = (RelPath, u64)> {
     let before = move |(name, until): &(RelPath, u64)| {
-        let stored = cx.store.document(&replica.id, &document_id(KIND_FILE, &replica.prefix_of(name)));
-        let (id, old) = stored.iter().rev().filter(|it| it.clock <= *until).find_map(|operation| {
+        let (id, old) = versions_until(cx, replica, name, *until).iter().rev().find_map(|operation| {
             let Body::File(file) = replica.open_body(operation)? else { return None };
             let old = renamed_from(cx, replica, &file)?;
             (replica.verdict(&operation.facts(operation.id())) == Verdict::Valid).then_some(old)
@@ -86,6 +86,29 @@ pub(crate) fn former_names(
         Some((old.path, replica.latest(cx, &[id])?))
     };
     std::iter::successors(Some((path.clone(), u64::MAX)), before).skip(1).take(RENAMES_MAX)
+}
+
+/// Returns the versions of a name up to that with the hybrid time `until`. If that is a late edit, another file may have
+/// come to the name before it. The versions of that file are left out.
+pub(crate) fn versions_until(
+    cx: &Context,
+    replica: &Replica,
+    name: &RelPath,
+    until: u64,
+) -> Vec<Signed<Operation>> {
+    let mut stored = cx.store.document(&replica.id, &document_id(KIND_FILE, &replica.prefix_of(name)));
+    stored.retain(|it| it.clock <= until);
+    let Some(last) = stored.iter().find(|it| it.clock == until) else { return stored };
+    let (own, mut others) = (past_of(&stored, &[last.id()]), BTreeSet::new());
+    for operation in stored.iter().filter(|it| !own.contains(&it.id())) {
+        let is_arrival =
+            matches!(replica.open_body(operation), Some(Body::File(it)) if it.origin().is_some());
+        if is_arrival || operation.deps.iter().any(|id| others.contains(id)) {
+            others.insert(operation.id());
+        }
+    }
+    stored.retain(|it| !others.contains(&it.id()));
+    stored
 }
 
 impl View<'_> {

@@ -120,7 +120,9 @@ impl View<'_> {
         let has_files = self.replica.members.other_devices().any(|device| device == member)
             && holding.is_none_or(|holding| holding.files > 0);
         let mut loss = Loss::default();
-        for (item, copies) in self.judged(cx, &account, None) {
+        // An edit here that is not shared is no copy of the version that its path has.
+        for item in self.tree.after(None).filter_map(|(path, node)| Item::of(self.replica, path, &node)) {
+            let copies = account.copies(cx, self, &item);
             let may_have = item.losers.iter().any(|(author, _)| *author == member)
                 || !item.is_here && (is_keeper || has_files);
             if may_have && !copies.exist() {
