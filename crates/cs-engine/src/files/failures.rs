@@ -149,6 +149,10 @@ impl Files {
         self.paths.edit(path, |state| state.is_unwritten = true);
     }
 
+    pub(crate) fn is_withheld(&self, path: &RelPath) -> bool {
+        self.paths.get(path).is_unwritten
+    }
+
     /// Leaves an edit in the folder without a failure, and reads it again within this time.
     pub(crate) fn read_again(&mut self, cx: &mut Context, path: &RelPath, within: Duration) {
         self.withhold(cx, path);

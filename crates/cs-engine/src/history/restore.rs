@@ -3,8 +3,6 @@
 //! A restoration is an edit like any other, so it reaches all devices. The content of an old
 //! version may have to come from devices that still keep it.
 
-use std::collections::BTreeSet;
-
 use cs_crdt::Json;
 use cs_folder::{Content, FileVersion, RelPath, is_reserved};
 use cs_identity::control::Verdict;
@@ -19,7 +17,7 @@ use crate::files::groups::Groups;
 use crate::files::guest_dirs;
 use crate::files::merging::renamed_dirs::RenamedDirs;
 use crate::files::paths::Paths;
-use crate::files::renames::{former_names, versions_until};
+use crate::files::renames::{former_names, of_successor};
 use crate::files::tree::{PathNode, Tree};
 use crate::history::pruning;
 use crate::history::purging::Purging;
@@ -154,10 +152,11 @@ impl Past<'_> {
         // fork.
         let past = self.changes(cx, KIND_FILE, name, version.is_none())?;
         let blinds = [path, name].map(|it| self.replica.prefix_of(it));
-        let own = BTreeSet::from_iter(versions_until(cx, self.replica, name, until).iter().map(|it| it.id()));
+        let of_successor = of_successor(cx, self.replica, name, until);
         let is_left_out = |id: &OpId| {
             let is_purged = |clock| blinds.iter().any(|blind| self.purging.covers(blind, clock));
-            cx.store.operation(id).is_some_and(|operation| !own.contains(id) || is_purged(operation.clock))
+            let clock = cx.store.operation(id).map(|operation| operation.clock);
+            of_successor.contains(id) || clock.is_some_and(|clock| clock > until || is_purged(clock))
         };
         let found = past.into_iter().rev().find_map(|(id, body)| match body {
             Body::File(file) if is_wanted(&id, &file.content) && !is_left_out(&id) => {

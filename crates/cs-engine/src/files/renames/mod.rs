@@ -88,8 +88,7 @@ pub(crate) fn former_names(
     std::iter::successors(Some((path.clone(), u64::MAX)), before).skip(1).take(RENAMES_MAX)
 }
 
-/// Returns the versions of a name up to that with the hybrid time `until`. If that is a late edit, another file may have
-/// come to the name before it. The versions of that file are left out.
+/// Returns the versions of a name up to the hybrid time `until`, without those of [`of_successor`].
 pub(crate) fn versions_until(
     cx: &Context,
     replica: &Replica,
@@ -97,18 +96,24 @@ pub(crate) fn versions_until(
     until: u64,
 ) -> Vec<Signed<Operation>> {
     let mut stored = cx.store.document(&replica.id, &document_id(KIND_FILE, &replica.prefix_of(name)));
-    stored.retain(|it| it.clock <= until);
-    let Some(last) = stored.iter().find(|it| it.clock == until) else { return stored };
-    let (own, mut others) = (past_of(&stored, &[last.id()]), BTreeSet::new());
-    for operation in stored.iter().filter(|it| !own.contains(&it.id())) {
+    let of_successor = of_successor(cx, replica, name, until);
+    stored.retain(|it| it.clock <= until && !of_successor.contains(&it.id()));
+    stored
+}
+
+/// Returns the versions of a file that has come to a name, while its predecessor got a late edit at this hybrid time.
+pub(crate) fn of_successor(cx: &Context, replica: &Replica, name: &RelPath, clock: u64) -> BTreeSet<OpId> {
+    let stored = cx.store.document(&replica.id, &document_id(KIND_FILE, &replica.prefix_of(name)));
+    let Some(edit) = stored.iter().find(|it| it.clock == clock) else { return BTreeSet::new() };
+    let (seen, mut others) = (past_of(&stored, &[edit.id()]), BTreeSet::new());
+    for operation in stored.iter().filter(|it| !seen.contains(&it.id())) {
         let is_arrival =
             matches!(replica.open_body(operation), Some(Body::File(it)) if it.origin().is_some());
         if is_arrival || operation.deps.iter().any(|id| others.contains(id)) {
             others.insert(operation.id());
         }
     }
-    stored.retain(|it| !others.contains(&it.id()));
-    stored
+    others
 }
 
 impl View<'_> {

@@ -25,6 +25,7 @@ use crate::space::spaces::Spaces;
 /// The paths of a part that wait.
 #[derive(Debug, Default)]
 pub(crate) struct Filter {
+    /// Those that wait for more than a survey.
     withheld: BTreeSet<RelPath>,
     /// The new names of files that the part has.
     renamed: BTreeSet<RelPath>,
@@ -42,14 +43,8 @@ impl Filter {
         !self.surveys.is_empty()
     }
 
-    /// Returns the paths that wait for more than a survey. A new part has all its files in those.
-    fn lasting(&self) -> impl Iterator<Item = &RelPath> {
-        let in_survey = BTreeSet::from_iter(self.surveys.values().flatten());
-        self.withheld.iter().filter(move |path| !in_survey.contains(path))
-    }
-
     fn end_surveys(&mut self) {
-        self.surveys.clear();
+        self.withheld.extend(std::mem::take(&mut self.surveys).into_values().flatten());
         self.surveyed.clear();
         self.compared = None;
     }
@@ -130,10 +125,9 @@ pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event
             && !is_held(path, content)
     };
     let unseen = Vec::from_iter(waiting.iter().filter(is_unseen).map(|it| it.path.clone()));
-    let surveys = survey_outside(cx, spaces, part, unseen);
+    let survey = survey_outside(cx, spaces, part, unseen);
     let Some(Space { guest_share, files, .. }) = spaces.get_mut(&id) else { return };
     let filter = &mut guest_share.filter;
-    filter.surveys.extend(surveys);
     match event {
         Event::Renamed { .. } => filter.renamed = renamed,
         Event::Changed { .. } => filter.renamed.clear(),
@@ -144,6 +138,10 @@ pub(crate) fn withhold(cx: &mut Context, spaces: &mut Spaces, id: SpaceId, event
     for LocalChange { path, .. } in waiting {
         files.withhold(cx, &path);
         filter.withheld.insert(path);
+    }
+    if let Some((ticket, paths)) = survey {
+        paths.iter().for_each(|path| _ = filter.withheld.remove(path));
+        filter.surveys.insert(ticket, paths);
     }
     if let Event::Changed { changes, .. } = event {
         for change in changes {
@@ -234,6 +232,8 @@ fn note_surveyed(cx: &mut Context, part: &mut Space, by: SpaceId, ticket: u64) {
     if by == part.id {
         filter.surveys.remove(&ticket);
         paths.iter().for_each(|path| _ = filter.surveyed.remove(path));
+        // A program may have kept the folder from reading one.
+        filter.withheld.extend(paths.into_iter().filter(|path| part.files.is_withheld(path)));
     } else {
         filter.surveyed.extend(paths.iter().cloned());
         part.files.send(cx, Instruction::survey(ticket, paths.into_iter().map(Some).collect()));
@@ -242,7 +242,7 @@ fn note_surveyed(cx: &mut Context, part: &mut Space, by: SpaceId, ticket: u64) {
 
 /// Names the files that guests do not get, although the outer space has them in their directory.
 pub(super) fn notice(cx: &Context, spaces: &Spaces, part: &Space) -> Option<Condition> {
-    let withheld = part.guest_share.filter.lasting();
+    let withheld = part.guest_share.filter.withheld.iter();
     let paths = Vec::from_iter(withheld.filter(|path| is_saved_elsewhere(cx, spaces, part, path)));
     let text = || {
         format!(
@@ -256,7 +256,7 @@ pub(super) fn notice(cx: &Context, spaces: &Spaces, part: &Space) -> Option<Cond
 
 /// Names the files that guests lack, or do not get in their newest version, because of damage.
 pub(super) fn damage_notice(spaces: &Spaces, part: &Space) -> Option<Condition> {
-    let withheld = part.guest_share.filter.lasting();
+    let withheld = part.guest_share.filter.withheld.iter();
     let paths = Vec::from_iter(withheld.filter(|path| is_damaged_outside(spaces, part, path)));
     let text = || format!("Guests do not get these while they are damaged: {}.", named(&paths));
     let remedy = "Connect a device with a good copy.";
@@ -268,7 +268,8 @@ pub(super) fn late_notice(cx: &Context, spaces: &Spaces, part: &Space) -> Option
     let outer = spaces.get(&part.guest_share.place()?.outer)?;
     let admissions = part.replica.members.admissions_without_past();
     let awaited = |path| Some((path, late::awaited_host(cx, (part, outer), &admissions, path)?));
-    let (paths, hosts): (Vec<_>, Vec<_>) = part.guest_share.filter.lasting().filter_map(awaited).unzip();
+    let (paths, hosts): (Vec<_>, Vec<_>) =
+        part.guest_share.filter.withheld.iter().filter_map(awaited).unzip();
     let host = cx.called(hosts.first()?);
     let text = format!(
         "Guests do not get these yet, since {host} may have deleted them before they came: {}.",
@@ -334,11 +335,7 @@ pub(super) fn pass_on(cx: &mut Context, part: &mut Space, others: &mut Spaces) {
         }
     }
     let withheld = std::mem::take(&mut part.guest_share.filter.withheld);
-    let Filter { surveys, surveyed, .. } = &part.guest_share.filter;
-    let unread = BTreeSet::from_iter(surveys.values().flatten().filter(|it| !surveyed.contains(it)));
-    let may_pass = |path: &RelPath| {
-        !unread.contains(path) && is_shared(others, part, path) && !is_damaged_outside(others, part, path)
-    };
+    let may_pass = |path: &RelPath| is_shared(others, part, path) && !is_damaged_outside(others, part, path);
     let (passing, waiting): (BTreeSet<_>, _) = withheld.into_iter().partition(may_pass);
     part.guest_share.filter.withheld = waiting;
     for path in passing {
