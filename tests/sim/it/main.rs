@@ -74,6 +74,8 @@ mod rate_limits;
 mod reading;
 mod recovering;
 mod regressions;
+#[cfg(feature = "long-tests")]
+mod renamed_programs;
 mod renaming;
 mod rendering;
 mod retention;

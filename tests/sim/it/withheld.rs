@@ -10,14 +10,14 @@ use cs_proto::build;
 use cs_sim::World;
 use cs_sim::scene::{conflicts, file, path, put, world_of};
 
-const HOOK: &str = "r/.git/hooks/pre-commit";
-const CONFIG: &str = "r/.git/config";
+pub(crate) const HOOK: &str = "r/.git/hooks/pre-commit";
+pub(crate) const CONFIG: &str = "r/.git/config";
 const BRANCH: &str = "r/.git/refs/heads/main";
 const HARMLESS: &[u8] = b"[core]\nbare = false\n";
 const RISKY: &[u8] = b"[core]\npager = run\n";
 
 /// Takes a decision on the first device, and returns the programs that were waiting there.
-fn decide(world: &mut World, action: WithheldAction) -> Vec<String> {
+pub(crate) fn decide(world: &mut World, action: WithheldAction) -> Vec<String> {
     world.run_for(Duration::from_secs(10)).unwrap();
     let answer = world.call(0, Call::Withheld(build!(WithheldQuery { action }))).unwrap();
     let Ok(Response::Withheld(withheld)) = answer else { panic!("{answer:?}") };
@@ -67,7 +67,7 @@ fn rename(world: &mut World, node: usize, [from, to]: [&str; 2]) {
     world.edit(node, "/d", &[from, to], |vfs| vfs.rename(&path(from), &path(to), Rename::NoReplace).unwrap());
 }
 
-fn hook_and_settings(world: &World, node: usize, top: &str) -> [Option<Vec<u8>>; 2] {
+pub(crate) fn hook_and_settings(world: &World, node: usize, top: &str) -> [Option<Vec<u8>>; 2] {
     [HOOK, CONFIG].map(|name| file(world, node, &name.replacen('r', top, 1)))
 }
 
@@ -213,83 +213,6 @@ fn a_repository_never_has_the_settings_of_another_one_while_its_own_wait() {
     decide(&mut world, WithheldAction::Allow);
     world.converge(Duration::from_secs(60)).unwrap();
     assert_eq!([CONFIG, "s/.git/config"].map(|it| file(&world, 0, it).unwrap()), [settings("s"), risky]);
-}
-
-/// What the first device has of the programs in a repository of the second one.
-#[derive(Clone, Copy, Debug, PartialEq)]
-enum Programs {
-    None,
-    Allowed,
-    Waiting,
-    /// It has allowed earlier ones.
-    Outdated,
-    /// They were written while the devices were apart.
-    Unseen,
-}
-
-/// Has the first device rename the repositories `r` and `s` within one scan, and checks that each keeps its programs.
-fn rename_at_once(had: [Programs; 2], is_swap: bool, are_equal: bool) {
-    let (mut world, _) = world_of(23, &[Access::Write]);
-    let programs = |name: &str, draft: &str| {
-        let program = if are_equal { "any" } else { name };
-        [format!("{program}{draft}"), format!("[core]\npager = {program}{draft}\n")].map(String::into_bytes)
-    };
-    let write = |world: &mut World, kinds: &[Programs], draft: &str| {
-        for (name, _) in ["r", "s"].into_iter().zip(had).filter(|(_, it)| kinds.contains(it)) {
-            for (file, bytes) in [HOOK, CONFIG].into_iter().zip(programs(name, draft)) {
-                put(world, 1, &file.replacen('r', name, 1), &bytes);
-            }
-        }
-    };
-    for name in ["r", "s"] {
-        put(&mut world, 1, &format!("{name}/.git/HEAD"), b"ref: refs/heads/main\n");
-        put(&mut world, 1, &format!("{name}/.git/refs/heads/main"), name.as_bytes());
-    }
-    let harmless = |name: &str| format!("[user]\nname = {name}\n").into_bytes();
-    for (name, _) in ["r", "s"].into_iter().zip(had).filter(|(_, it)| *it != Programs::Waiting) {
-        put(&mut world, 1, &CONFIG.replacen('r', name, 1), &harmless(name));
-    }
-    write(&mut world, &[Programs::Allowed], "");
-    write(&mut world, &[Programs::Outdated], "-draft");
-    decide(&mut world, WithheldAction::Allow);
-    write(&mut world, &[Programs::Waiting, Programs::Outdated], "");
-    decide(&mut world, WithheldAction::List);
-    world.partition(|node| node == 0 && had.contains(&Programs::Unseen));
-    write(&mut world, &[Programs::Unseen], "");
-    world.edit(0, "/d", &["r", "s", "t"], |vfs| {
-        if !is_swap {
-            vfs.rename(&path("s"), &path("t"), Rename::NoReplace).unwrap();
-        }
-        vfs.rename(&path("r"), &path("s"), if is_swap { Rename::Exchange } else { Rename::NoReplace })
-            .unwrap();
-    });
-    world.run_for(Duration::from_secs(20)).unwrap();
-    world.heal();
-    world.run_for(Duration::from_secs(120)).unwrap();
-
-    let case = format!("{had:?}, is_swap: {is_swap}, are_equal: {are_equal}");
-    let tops = ["s", if is_swap { "r" } else { "t" }];
-    let expected = [("r", had[0]), ("s", had[1])].map(|(name, had)| match had {
-        Programs::None => [None, Some(harmless(name))],
-        _ => programs(name, "").map(Some),
-    });
-    assert_eq!(tops.map(|top| hook_and_settings(&world, 1, top)), expected, "{case}");
-    let waiting = decide(&mut world, WithheldAction::Allow);
-    let is_asked = |had: &&Programs| !matches!(had, Programs::None | Programs::Allowed);
-    assert!(are_equal || waiting.len() == 2 * had.iter().filter(is_asked).count(), "{case}: {waiting:?}");
-    world.converge(Duration::from_secs(60)).expect(&case);
-    assert_eq!(tops.map(|top| hook_and_settings(&world, 0, top)), expected, "{case}");
-    assert_eq!(conflicts(&mut world, 0).len(), 0, "{case}");
-}
-
-#[test]
-fn programs_stay_with_their_repositories_in_a_chain_or_swap() {
-    let all = [Programs::None, Programs::Allowed, Programs::Waiting, Programs::Outdated, Programs::Unseen];
-    for had in all.into_iter().flat_map(|first| all.map(|second| [first, second])) {
-        for (is_swap, are_equal) in [(false, false), (false, true), (true, false), (true, true)] {
-            rename_at_once(had, is_swap, are_equal);
-        }
-    }
 }
 
 #[test]

@@ -24,7 +24,7 @@ pub(super) enum StandIn {
         content: Content,
         needs_review: bool,
     },
-    /// It is in place, or the folder cannot place it.
+    /// The folder cannot place it, or the user has allowed the newest version.
     Tried,
 }
 
@@ -63,8 +63,7 @@ impl Files {
                 cx.store.remove_local(&self.departed_key(&earlier));
             }
         }
-        let is_newest = view.tree.node(path).is_some_and(|node| node.winning() == versions);
-        self.paths.edit(path, |state| state.stand_in = (!is_newest).then(|| Box::new(StandIn::Tried)));
+        self.paths.edit(path, |state| state.stand_in = None);
     }
 
     /// Has the folder place the stand-ins of the paths that wait for the user.
@@ -94,7 +93,8 @@ impl Files {
 
     fn find_stand_in(&self, cx: &Context, view: View<'_>, path: &RelPath) -> Option<StandIn> {
         let (inner, node) = (self.in_git_dir(path)?, view.tree.node(path)?);
-        if view.content_held(cx, node).is_some_and(|it| it != Content::Deleted) {
+        // A version that the folder holds may be an earlier one, which the renaming device had.
+        if node.sides_on_disk().next().is_some() {
             return None;
         }
         let departed = |id: OpId| {

@@ -386,6 +386,14 @@ pub(super) fn add_renames(space: &mut Space, cx: &mut Context, renames: Vec<Rena
         if is_anchor || !space.files.groups.is_inner(&version.path) {
             // If this fails, edits of other devices stay under the old name.
             let _ = space.write(cx, space.files.groups.marked(version), deps);
+        } else if space.files.groups.whole(&version.path).is_some_and(|it| it.root == version.path) {
+            // Another repository has this name. That is a major change even if both have the same refs, as clones do.
+            space.files.groups.note_changing(vec![version.path.clone()]);
+            let _ = space.write(
+                cx,
+                space.files.groups.marked(FileVersion::new(version.path, Content::Dir)),
+                deps,
+            );
         }
     }
 }

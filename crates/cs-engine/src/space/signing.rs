@@ -228,13 +228,16 @@ impl Space {
                 let file = &local_edits::without_damage(self, cx, file.clone(), &draft.deps);
                 let mut deps = self.file_view().deps_of_draft(draft);
                 deps.retain(|dep| cx.store.has(dep));
-                if self.file_view().only_touches_old(cx, &file.path, &file.content, &deps) {
+                // Repositories often have equal hooks. Only its origin shows to which one a renamed hook belongs.
+                let needs_origin = file.origin().is_some() && self.files.groups.is_setting(&file.path);
+                if !needs_origin && self.file_view().only_touches_old(cx, &file.path, &file.content, &deps) {
                     return keep_chmod(self, cx, file, deps);
                 }
                 if !namesakes.contains(&file.path)
                     && let Some(version) = self.replica.version_with(cx, &file.path, &file.content, &deps)
                     && !self.file_view().is_saved_again(cx, file, &version)
                     && !self.file_view().is_other_rename(cx, file, version)
+                    && (!needs_origin || self.file_view().is_arrival(cx, &version))
                     && !only_looks_deleted(self, cx, file, &version)
                 {
                     return keep_chmod(self, cx, file, vec![version]);
