@@ -96,6 +96,7 @@ mod succession;
 mod swarms;
 mod systems;
 mod troubles;
+mod twins;
 mod unknown_yet;
 mod verifying;
 mod vouching;

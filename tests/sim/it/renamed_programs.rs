@@ -19,6 +19,8 @@ enum Programs {
     Outdated,
     /// They were written while the devices were apart.
     Unseen,
+    /// The same, together with a commit.
+    Committed,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -56,8 +58,13 @@ fn rename_at_once(case @ Case { had, is_swap, .. }: Case) {
     decide(&mut world, WithheldAction::Allow);
     write(&mut world, &[Programs::Waiting, Programs::Outdated], "");
     decide(&mut world, WithheldAction::List);
-    world.partition(|node| node == 0 && had.contains(&Programs::Unseen));
-    write(&mut world, &[Programs::Unseen], "");
+    world.partition(|node| {
+        node == 0 && had.iter().any(|it| matches!(it, Programs::Unseen | Programs::Committed))
+    });
+    write(&mut world, &[Programs::Unseen, Programs::Committed], "");
+    for (name, _) in ["r", "s"].into_iter().zip(had).filter(|(_, it)| *it == Programs::Committed) {
+        put(&mut world, 1, &format!("{name}/.git/refs/heads/main"), b"2");
+    }
     if case.is_stopped {
         world.kill(0);
         world.start_after(0, Duration::from_secs(5));
@@ -94,7 +101,10 @@ fn rename_at_once(case @ Case { had, is_swap, .. }: Case) {
 #[test]
 fn programs_stay_with_their_repositories_in_a_chain_or_swap() {
     let all = [Programs::None, Programs::Allowed, Programs::Waiting, Programs::Outdated, Programs::Unseen];
-    for had in all.into_iter().flat_map(|first| all.map(|second| [first, second])) {
+    let with_commit = [[Programs::Committed, Programs::None], [Programs::Allowed, Programs::Committed]];
+    for had in
+        with_commit.into_iter().chain(all.into_iter().flat_map(|first| all.map(|second| [first, second])))
+    {
         for bits in 0..8 {
             let [is_swap, is_stopped, have_equal_programs] = [1, 2, 4].map(|bit| bits & bit != 0);
             rename_at_once(Case { had, is_swap, is_stopped, have_equal_programs });

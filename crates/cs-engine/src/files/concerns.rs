@@ -85,9 +85,11 @@ impl Files {
 
     /// Has the folder report the interim settings of the repositories for which the space has no others.
     pub(crate) fn share_interim(&self, cx: &mut Context, view: View<'_>) {
-        // A draft may be the rename of a repository.
-        for path in self.concerned(&[Concern::Interim]).into_iter().filter(|_| view.replica.drafts.len() == 0)
-        {
+        if view.replica.drafts.len() > 0 {
+            // One of them may be the rename of a repository.
+            return;
+        }
+        for path in self.concerned(&[Concern::Interim]) {
             // The settings that wait follow a rename later, unless a decision has kept their repository too.
             let has_stayed = |old: &RelPath| {
                 self.groups.anchor_above(old).is_some_and(|anchor| view.tree.has(&anchor))

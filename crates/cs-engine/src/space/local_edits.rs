@@ -14,6 +14,7 @@ use crate::files::deletions::guard::Amount;
 use crate::files::gate::Instruction;
 use crate::files::reasons::Intent;
 use crate::files::renames::lineage;
+use crate::files::tree::Head;
 use crate::files::{FolderState, View, merging};
 use crate::replica::Body;
 use crate::replica::body::KIND_FILE;
@@ -386,14 +387,6 @@ pub(super) fn add_renames(space: &mut Space, cx: &mut Context, renames: Vec<Rena
         if is_anchor || !space.files.groups.is_inner(&version.path) {
             // If this fails, edits of other devices stay under the old name.
             let _ = space.write(cx, space.files.groups.marked(version), deps);
-        } else if space.files.groups.whole(&version.path).is_some_and(|it| it.root == version.path) {
-            // Another repository has this name. That is a major change even if both have the same refs, as clones do.
-            space.files.groups.note_changing(vec![version.path.clone()]);
-            let _ = space.write(
-                cx,
-                space.files.groups.marked(FileVersion::new(version.path, Content::Dir)),
-                deps,
-            );
         }
     }
 }
@@ -434,8 +427,11 @@ fn note_groups(space: &mut Space, cx: &Context, changes: &[LocalChange]) {
         let node = space.tree.node(&change.path).filter(|node| node.shows(&change.content));
         node.is_some_and(|node| !is_own_rename(cx, space, change, &node.winning()))
     };
-    let changed =
-        |change| space.files.groups.changed_by(cx, space.file_view(), change).filter(|_| !is_known(change));
+    let changed = |change| {
+        let root =
+            space.files.groups.changed_by(cx, space.file_view(), change, is_half_of_rename(space, change));
+        root.filter(|_| !is_known(change))
+    };
     let roots = changes.iter().filter_map(changed).collect();
     space.files.groups.note_changing(roots);
 }
@@ -443,6 +439,12 @@ fn note_groups(space: &mut Space, cx: &Context, changes: &[LocalChange]) {
 /// Whether a change is the new name of a file, and needs a version although it equals the `known` ones. Those may be
 /// from before the file left that name, or be about to leave it. Or the rename has overwritten a side of a conflict.
 fn is_own_rename(cx: &Context, space: &Space, change: &LocalChange, known: &[OpId]) -> bool {
+    if is_half_of_rename(space, change)
+        && known.iter().any(|id| space.replica.drafts.resolve(&change.base).contains(id))
+    {
+        // One file has taken the place of an equal one.
+        return change.content != Content::Deleted;
+    }
     let Some(source) = space.merging.renamed.source_of(change) else { return false };
     let clocks = space.replica.latest(cx, known).zip(space.replica.latest(cx, &[source]));
     clocks.is_some_and(|(known, source)| known < source)
@@ -453,20 +455,21 @@ fn is_own_rename(cx: &Context, space: &Space, change: &LocalChange, known: &[OpI
         || !settings_of_namesake(cx, space, change).is_empty()
 }
 
+fn is_half_of_rename(space: &Space, change: &LocalChange) -> bool {
+    space.merging.renamed.source_of(change).is_some() || space.merging.renamed.has_left(change)
+}
+
 /// Returns the hooks or settings that wait at the path to which the user has renamed another. They belong to the
 /// repository that had this name, also if they are equal.
 fn settings_of_namesake(cx: &Context, space: &Space, change: &LocalChange) -> Vec<OpId> {
-    let source = space.merging.renamed.source_of(change);
-    let node = source
-        .filter(|_| space.files.groups.is_setting(&change.path))
-        .and_then(|_| space.tree.node(&change.path));
-    let Some(node) = node else { return Vec::new() };
-    let waiting =
-        node.heads().iter().filter(|it| it.content != Content::Deleted && !node.on_disk.contains(&it.id));
-    waiting
-        .map(|it| it.id)
-        .filter(|id| !lineage(cx, &space.replica, *id).any(|it| Some(it) == source))
-        .collect()
+    let source =
+        space.merging.renamed.source_of(change).filter(|_| space.files.groups.is_setting(&change.path));
+    let Some((source, node)) = source.and_then(|it| Some((it, space.tree.node(&change.path)?))) else {
+        return Vec::new();
+    };
+    let is_waiting = |it: &&Head| it.content != Content::Deleted && !node.on_disk.contains(&it.id);
+    let is_another = |id: &OpId| lineage(cx, &space.replica, *id).all(|it| it != source);
+    node.heads().iter().filter(is_waiting).map(|it| it.id).filter(is_another).collect()
 }
 
 /// Tells the folder the versions of its changes. A file that was found with fewer readers than its version has

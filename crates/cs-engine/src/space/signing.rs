@@ -230,7 +230,8 @@ impl Space {
                 deps.retain(|dep| cx.store.has(dep));
                 // Repositories often have equal hooks. Only its origin shows to which one a renamed hook belongs.
                 let needs_origin = file.origin().is_some() && self.files.groups.is_setting(&file.path);
-                if !needs_origin && self.file_view().only_touches_old(cx, &file.path, &file.content, &deps) {
+                let is_rename = file.origin().is_some() || file.departure().is_some();
+                if !is_rename && self.file_view().only_touches_old(cx, &file.path, &file.content, &deps) {
                     return keep_chmod(self, cx, file, deps);
                 }
                 if !namesakes.contains(&file.path)

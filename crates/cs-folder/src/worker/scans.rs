@@ -39,8 +39,9 @@ impl<F: Vfs> Worker<F> {
         let mut changes = Vec::new();
         let step =
             self.folder.scan_step(&mut scan, unix_ms, Budget::default(), &mut |it| changes.push(it))?;
-        if !changes.is_empty() {
+        if !changes.is_empty() || self.folder.renames.has_twins() {
             let mut renames = self.folder.renames.take(&self.folder.vfs, &mut self.folder.index)?;
+            self.folder.report_twins(&mut scan, &renames, &mut |it| changes.push(it))?;
             renames.iter_mut().for_each(|it| it.content = self.folder.damage.intact(it.content.clone()));
             let dirs = self.folder.renames.take_replaced();
             self.name_news.add(&mut self.folder.index, &renames, &dirs)?;

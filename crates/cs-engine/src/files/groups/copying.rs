@@ -83,8 +83,8 @@ impl Members<'_> {
         is_same.then_some(writes)
     }
 
-    /// Returns the deletions of the objects that follow a rename. Another repository may have the old name, and need some.
-    pub(super) fn without_objects_of(
+    /// Returns the deletions of the objects and settings that follow a rename. Another repository may have the old name, and need some.
+    pub(super) fn without_additions_of(
         &self,
         cx: &Context,
         changed: &Sealed,
@@ -95,7 +95,10 @@ impl Members<'_> {
         self.visit(self.kind.inner(self.root), |path, node, role| {
             let is_needed =
                 || self.version_of(cx, renamed, &path, node).is_some_and(|it| it.content.size() > 0);
-            if role == Role::Object && !node.is_gone() && node.heads().iter().all(is_its_own) && !is_needed()
+            if matches!(role, Role::Object | Role::Setting)
+                && !node.is_gone()
+                && node.heads().iter().all(is_its_own)
+                && !is_needed()
             {
                 deletions.insert(path, Content::Deleted);
             }

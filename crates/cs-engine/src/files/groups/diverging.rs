@@ -187,7 +187,7 @@ impl Review<'_, '_> {
             cx,
             sides,
             Some(renamed),
-            members.without_objects_of(cx, changed, sides[renamed]),
+            members.without_additions_of(cx, changed, sides[renamed]),
         );
         let removed = members.left_for(removed, Some(&to));
         let actions =

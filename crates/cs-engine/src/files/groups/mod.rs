@@ -218,12 +218,20 @@ impl Groups {
         }
     }
 
-    /// Returns the root of the group to whose state a local change gives other data.
-    pub(crate) fn changed_by(&self, cx: &Context, view: View<'_>, change: &LocalChange) -> Option<RelPath> {
+    /// Returns the root of the group to whose state a local change gives other data. If it `is_rename`, equal
+    /// data is that of another group, such as a clone.
+    pub(crate) fn changed_by(
+        &self,
+        cx: &Context,
+        view: View<'_>,
+        change: &LocalChange,
+        is_rename: bool,
+    ) -> Option<RelPath> {
         let (root, _, (Role::State, _)) = self.roots.find(&change.path)? else { return None };
         let base = view.replica.drafts.resolve(&change.base);
         let bases = base.iter().filter_map(|id| view.replica.content_of(cx, id));
-        (!sides::has_same_data(bases.max().as_ref(), Some(&change.content))).then(|| root.clone())
+        (is_rename || !sides::has_same_data(bases.max().as_ref(), Some(&change.content)))
+            .then(|| root.clone())
     }
 
     /// Notes groups whose next versions belong to a major change. Call this before [`Groups::marked`].

@@ -76,14 +76,20 @@ impl View<'_> {
                     && there.before(new).any(|it| it.content.as_ref() == Some(&head.content))
             };
             // Its author has put the old file under the new name too, so `head` is another one.
-            let is_unmarked_copy =
-                |it: &Record| it.origin.is_none() && it.clock > old.clock && it.has_data_of(old);
+            let new = new.min_by_key(|new| new.clock.abs_diff(mark.clock));
+            let replaced = there.up_to(new.filter(|it| it.author == mark.author).map(|it| it.id).into_iter());
+            let is_unmarked_copy = |it: &Record| {
+                it.origin.is_none()
+                    && it.clock > old.clock
+                    && it.has_data_of(old)
+                    && !replaced.contains_key(&it.id)
+            };
             if head.author != mark.author
                 && there.records().any(|it| it.author == head.author && is_unmarked_copy(it))
             {
                 return None;
             }
-            match new.min_by_key(|new| new.clock.abs_diff(mark.clock)) {
+            match new {
                 None => return Some(Destination::Unknown(to.clone())),
                 Some(new) if past.has_followed(head.id, new.id) || is_swapped(new) => {}
                 Some(new) => return Some(self.arrival(&past, &it, (to, &there), Some([old, new]))),

@@ -180,14 +180,17 @@ impl Following {
         self.queue.remove(&path);
         let mut writes = Vec::new();
         let waits = self.waits_for_group(cx, view, files, &path);
-        let steps = if waits { Vec::new() } else { self.steps(cx, view, &path) };
+        // The edit of a working file must not merge with the file that has taken its name meanwhile.
+        let may_merge =
+            !files.groups.is_inner(&path) && view.tree.node(&path).is_some_and(|it| it.heads().len() > 1);
+        let steps = if waits && !may_merge { Vec::new() } else { self.steps(cx, view, &path) };
         if steps.is_empty() {
             self.leaving.remove(&path);
         } else if !self.leaving.contains_key(&path) {
             self.leaving.insert(path.clone(), true);
             self.hold_ends.push_back((cx.now + HOLD, path.clone()));
         }
-        for step in steps {
+        for step in steps.into_iter().filter(|_| !waits) {
             let changing = match step {
                 Step::Await(changing) => changing,
                 Step::Write(write) => {

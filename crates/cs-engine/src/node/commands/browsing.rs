@@ -59,14 +59,13 @@ pub(super) fn version(cx: &Context, spaces: &Spaces, query: VersionQuery) -> Res
     let (id, path) = spaces.locate(query.space.as_deref(), query.path)?;
     let Space { replica, tree, documents, .. } = &spaces[&id];
     let entry = |kind: &str| build!(PastEntry { path: show(&path), kind: Some(kind.to_owned()) });
-    if documents.is_document(tree, &path) {
+    let named = query.version.as_ref().map(|name| View { replica, tree }.version_named(cx, &path, name));
+    // A file may have had the name before the document.
+    if documents.is_document(tree, &path) && !matches!(named, Some(Ok(_))) {
         let (_, text) = documents.document_text(cx, replica, &path, query.version.as_deref())?;
         return Ok(build!(PastEntry { base64: BASE64.encode(&text), ..entry("document") }));
     }
-    let head = match &query.version {
-        Some(name) => View { replica, tree }.version_named(cx, &path, name)?,
-        None => present_version(tree, &path)?,
-    };
+    let head = named.unwrap_or_else(|| present_version(tree, &path))?;
     let layout = layout_of(&head).ok_or_else(|| {
         let what = format!("This version of `{}` is not a file.", show(&path));
         Problem::new(ProblemCode::Usage, what, "`cosync log PATH` lists its versions.")

@@ -407,7 +407,7 @@ impl Joining {
             (None, _) if matches!(self.stage, Stage::Shown(_) | Stage::Proven(..)) => Problem::new(
                 ProblemCode::Unreachable,
                 "The inviting device is connected, and has not answered. It first scans its folder, and shares what has changed.",
-                "See what `cosync status` there waits for, such as a scan or a decision. Then join again: the invitation remains valid.",
+                "Join again when `cosync status` there waits for no scan or decision: the invitation remains valid.",
             ),
             (None, Means::Code(_)) if !self.proofs.is_empty() => Problem::new(
                 ProblemCode::Unreachable,

@@ -70,6 +70,9 @@ pub(crate) struct Renames {
     carried: BTreeSet<[u8; 16]>,
     /// The directories whose place another has taken, each with whether the search for its new name has ended.
     replaced: BTreeMap<RelPath, bool>,
+    /// The paths at which a file with the same content and time has taken the place of another, and when. That is no
+    /// change, unless it turns out to be a rename.
+    twins: BTreeMap<RelPath, u64>,
     /// The directories that were reported since the core last had answered all changes.
     pub(crate) reported: BTreeMap<u64, RelPath>,
 }
@@ -128,10 +131,25 @@ impl Renames {
         }
     }
 
+    /// The same for a file or link that equals `before` in all that is synced.
+    pub(crate) fn note_twin(&mut self, path: &RelPath, before: &Entry, now: &Stat, unix_ms: u64) {
+        if self.is_looking && now.kind != Kind::Dir && before.stat.is_some_and(|it| it.inode != now.inode) {
+            self.note(path, before, Some(now), unix_ms);
+            self.twins.insert(path.clone(), unix_ms);
+        }
+    }
+
+    /// Whether [`Self::take`] may have a rename for which no change was reported.
+    pub(crate) fn has_twins(&self) -> bool {
+        let is_twin = |inode| self.came.get(inode).is_some_and(|it| self.twins.contains_key(&it.path));
+        !self.twins.is_empty() && self.matched.iter().any(is_twin)
+    }
+
     /// Forgets the halves that are too old. Call this between scans.
     pub(crate) fn forget_old(&mut self, unix_ms: u64) {
         self.came.retain(|_, came| came.unix_ms.abs_diff(unix_ms) < REMEMBERED_MS);
         self.left.retain(|_, left| left.unix_ms.abs_diff(unix_ms) < REMEMBERED_MS);
+        self.twins.retain(|_, at| at.abs_diff(unix_ms) < REMEMBERED_MS);
         if self.came.is_empty() {
             self.carried.clear();
         }
@@ -202,6 +220,7 @@ impl Renames {
         }
         if self.left.len() > HALVES_MAX {
             self.left.clear();
+            self.twins.clear();
         }
         Ok(renames)
     }

@@ -626,6 +626,7 @@ impl<F: Vfs> Folder<F> {
             entry.content = self.with_damage(path, &content, &intact);
         }
         if entry.content == content && !has_new_readers {
+            self.renames.note_twin(path, &entry, &stat, scan.unix_ms);
             let is_confirmed = entry.stat == Some(stat) && is_from_future(&stat, scan.unix_ms);
             entry = Entry { stat: Some(stat), racy: racy && !is_confirmed, ..entry };
         } else if self.waits_for_answer(path) {
