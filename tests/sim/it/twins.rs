@@ -82,3 +82,26 @@ fn an_edit_follows_its_file_and_the_copy_stays() {
         }
     }
 }
+
+#[test]
+fn an_edit_stays_with_a_file_that_the_next_directory_of_that_name_has_kept() {
+    let (mut world, _) = world_of(2, &[Access::Write]);
+    ["p/kept", "p/other"].iter().for_each(|name| put(&mut world, 0, name, name.as_bytes()));
+    world.run_for(Duration::from_secs(20)).unwrap();
+    world.partition(|node| node == 0);
+    world.edit(0, "/d", &["p", "old"], |vfs| {
+        vfs.rename(&path("p"), &path("old"), Rename::NoReplace).unwrap();
+        assert!(vfs.put(&path("p/new"), b"new"));
+        vfs.rename(&path("old/kept"), &path("p/kept"), Rename::NoReplace).unwrap();
+    });
+    world.run_for(Duration::from_secs(20)).unwrap();
+    ["p/kept", "p/other"].iter().for_each(|name| put(&mut world, 1, name, b"edited"));
+    world.run_for(Duration::from_secs(20)).unwrap();
+    world.heal();
+    world.run_for(Duration::from_secs(60)).unwrap();
+    let is_edited = |name| file(&world, 0, name).map(|it| it == b"edited");
+    assert_eq!(
+        ["p/kept", "old/kept", "p/other", "old/other"].map(is_edited),
+        [Some(true), None, None, Some(true)]
+    );
+}

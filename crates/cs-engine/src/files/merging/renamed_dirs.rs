@@ -11,6 +11,7 @@ use crate::base::pages::Sparse;
 use crate::base::pages::packing::{Authors, Packed, take_id};
 use crate::files::View;
 use crate::files::merging::history::MAX_NAMES;
+use crate::files::renames::edited_from;
 use crate::files::tree::{Head, Tree};
 
 /// A user has noticed the rename of a directory after this time, in milliseconds.
@@ -50,6 +51,16 @@ pub(super) struct RenamedDir {
     deletion: OpId,
     pub(super) to: RelPath,
     stays_until: u64,
+}
+
+impl RenamedDir {
+    /// Whether a version edits a file that the renaming device has had, and has left as it was. The new directory then
+    /// has that file too: as a hard link, or since a user has moved it back.
+    fn has_kept(&self, cx: &Context, view: View<'_>, path: &RelPath, head: &Head) -> bool {
+        let mut bases = std::iter::successors(Some(head.id), |id| edited_from(cx, view.replica, id)).skip(1);
+        view.tree.node(path).is_some_and(|node| node.heads().len() == 1)
+            && bases.any(|id| view.replica.latest(cx, &[id]).is_some_and(|clock| clock <= self.stays_until))
+    }
 }
 
 impl Packed for RenamedDir {
@@ -180,6 +191,9 @@ impl RenamedDirs {
         }
         view.outdated_dirs(cx, path, head).into_iter().find_map(|dir| {
             let renamed = self.dirs.get(&dir.path).filter(|it| self.is_due(&dir.path, it, dir.entry))?;
+            if renamed.has_kept(cx, view, path, head) {
+                return None;
+            }
             let name = view.present_name(cx, &dir.path, dir.seen).filter(|name| *name != dir.path)?;
             Some((path.moved(&dir.path, &name)?, renamed.deletion))
         })
