@@ -83,6 +83,8 @@ pub(crate) struct Model {
     pub(crate) changed_private_dirs: BTreeSet<usize>,
     /// The machines whose clocks were set back. The times of their disks stay ahead.
     pub(crate) clocks_set_back: BTreeSet<usize>,
+    /// What users have overwritten since the last rest: the machine, the path and the bytes.
+    pub(crate) overwritten: BTreeSet<(usize, String, Vec<u8>)>,
     /// The files of documents that users have edited since the last rest.
     pub(crate) edited_texts: BTreeSet<String>,
     /// The commits that users have removed without their working files.

@@ -294,7 +294,7 @@ impl Stage {
     }
 
     /// Whether users have overwritten a file in each folder that had it, and there is no backup.
-    pub(super) fn has_no_copy(&self, mark: &Mark, space: usize) -> bool {
+    fn has_no_copy(&self, mark: &Mark, space: usize) -> bool {
         let is_kept = |save: &Save| {
             // A device that frees a file keeps no old version of it.
             let mut keeping =

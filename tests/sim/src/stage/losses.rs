@@ -63,6 +63,7 @@ impl Stage {
         let unheard = self.replaced_unheard((node, space), &id);
         let outdated = self.replaced_programs((node, space), &id);
         possessions.retain(|(path, _)| !unheard.contains(path) && !outdated.contains(path));
+        possessions.retain(|(path, had)| !self.is_overwritten_elsewhere(node, path, had));
         for joined in self.world.spaces(node) {
             self.world.expel(&joined.id, node);
         }
@@ -98,27 +99,27 @@ impl Stage {
         }
     }
 
-    /// Returns the files that users have replaced on devices which have not been able to tell this one, or to send
-    /// the new content. `safe` does not vouch for old versions.
+    /// Returns the files that users have replaced on devices which have not been able to tell this one.
     fn replaced_unheard(&mut self, folder: FolderId, id: &str) -> Vec<String> {
         let entries = self.world.entries(folder.0, id);
-        let (mut current, mut awaited) = (BTreeSet::new(), BTreeSet::new());
-        for entry in entries {
-            if entry.pending {
-                awaited.extend((!entry.conflict).then_some(entry.path));
-            } else if !entry.conflict || self.lacks_a_version(folder.0, id, &entry.path) {
+        let mut current = BTreeSet::new();
+        for entry in entries.into_iter().filter(|it| !it.pending) {
+            if !entry.conflict || self.lacks_a_version(folder.0, id, &entry.path) {
                 current.insert(entry.path);
             }
         }
         let is_replaced = |mark| self.model.saves.get(mark).is_some_and(|save| save.is_replaced);
         let listing = self.model.listings.get(&folder).into_iter().flatten();
         listing
-            .filter(|(mark, path)| {
-                is_replaced(mark) && current.contains(path)
-                    || awaited.contains(path) && self.has_no_copy(mark, folder.1)
-            })
+            .filter(|(mark, path)| is_replaced(mark) && current.contains(path))
             .map(|(_, path)| path.clone())
             .collect()
+    }
+
+    /// Whether the user of another device has just made an old version of a file. `safe` does not vouch for those.
+    fn is_overwritten_elsewhere(&self, node: usize, path: &str, had: &Possession) -> bool {
+        let is_it = |old: &Vec<u8>| matches!(had, Possession::Bytes(bytes) if bytes == old);
+        self.model.overwritten.iter().any(|(by, at, old)| *by != node && at == path && is_it(old))
     }
 
     /// Returns the hooks and settings that users have replaced, and whose new versions wait for consent here.
