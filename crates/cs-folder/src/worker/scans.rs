@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use crate::disk::Vfs;
 use crate::folder::Folder;
 use crate::folder::messages::Event;
+use crate::folder::renames::inodes::report_twins;
 use crate::folder::scan::{Budget, Scan, Scope, Step};
 use crate::values::{FolderError, RelPath};
 use crate::worker::Worker;
@@ -41,7 +42,7 @@ impl<F: Vfs> Worker<F> {
             self.folder.scan_step(&mut scan, unix_ms, Budget::default(), &mut |it| changes.push(it))?;
         if !changes.is_empty() || self.folder.renames.has_twins() {
             let mut renames = self.folder.renames.take(&self.folder.vfs, &mut self.folder.index)?;
-            self.folder.report_twins(&mut scan, &renames, &mut |it| changes.push(it))?;
+            report_twins(&mut self.folder, &mut scan, &renames, &mut |it| changes.push(it))?;
             renames.iter_mut().for_each(|it| it.content = self.folder.damage.intact(it.content.clone()));
             let dirs = self.folder.renames.take_replaced();
             self.name_news.add(&mut self.folder.index, &renames, &dirs)?;

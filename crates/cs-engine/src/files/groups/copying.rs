@@ -83,7 +83,8 @@ impl Members<'_> {
         is_same.then_some(writes)
     }
 
-    /// Returns the deletions of the objects and settings that follow a rename. Another repository may have the old name, and need some.
+    /// Returns the deletions of the objects and settings that follow a rename. Another repository may have the old
+    /// name, and need some objects.
     pub(super) fn without_additions_of(
         &self,
         cx: &Context,

@@ -77,7 +77,7 @@ impl View<'_> {
             };
             // Its author has put the old file under the new name too, so `head` is another one.
             let new = new.min_by_key(|new| new.clock.abs_diff(mark.clock));
-            let replaced = there.up_to(new.filter(|it| it.author == mark.author).map(|it| it.id).into_iter());
+            let replaced = there.up_to(new.filter(|it| it.author == mark.author).map(|it| it.id));
             let is_unmarked_copy = |it: &Record| {
                 it.origin.is_none()
                     && it.clock > old.clock

@@ -40,6 +40,25 @@ pub(crate) fn with_old_names(
     Ok(all)
 }
 
+/// Reports both names of renamed files also where the content is the same as before, as after a swap of copies.
+pub(crate) fn report_twins<F: Vfs>(
+    folder: &mut Folder<F>,
+    scan: &mut Scan<F>,
+    renames: &[Renamed],
+    sink: Sink<'_>,
+) -> Result<(), FolderError> {
+    for path in renames.iter().flat_map(|it| [&it.from, &it.to]) {
+        if folder.renames.twins.remove(path).is_some()
+            && let Some(entry) = folder.index.entry(path)?.filter(|it| it.is_present() && !it.pending)
+        {
+            let entry = Entry { pending: true, ..entry };
+            folder.index.put_entry(path, &entry)?;
+            folder.report(scan, path, entry, sink);
+        }
+    }
+    Ok(())
+}
+
 impl<F: Vfs> Folder<F> {
     /// Whether a directory was renamed before the core has answered its old name. A rename needs the version of
     /// that, so the scan after the answer reports both names.
@@ -65,25 +84,6 @@ impl<F: Vfs> Folder<F> {
         self.rules.find_git_dir(&self.vfs, &mut self.index, &old);
         let is_gone = !self.awaiting.contains(&old) && self.absence(&old, &entry) == Absence::Deleted;
         Ok(is_gone.then_some(OldName { path: old, entry }))
-    }
-
-    /// Reports both names of renamed files also where the content is the same as before, as after a swap of copies.
-    pub(crate) fn report_twins(
-        &mut self,
-        scan: &mut Scan<F>,
-        renames: &[Renamed],
-        sink: Sink<'_>,
-    ) -> Result<(), FolderError> {
-        for path in renames.iter().flat_map(|it| [&it.from, &it.to]) {
-            if self.renames.twins.remove(path).is_some()
-                && let Some(entry) = self.index.entry(path)?.filter(|it| it.is_present() && !it.pending)
-            {
-                let entry = Entry { pending: true, ..entry };
-                self.index.put_entry(path, &entry)?;
-                self.report(scan, path, entry, sink);
-            }
-        }
-        Ok(())
     }
 
     /// Lets the chunks and the base of a file follow it to its new name. Call this after the entry
