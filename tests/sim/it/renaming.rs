@@ -336,6 +336,22 @@ fn a_late_edit_of_a_renamed_file_is_no_past_of_the_one_that_has_taken_its_name()
 }
 
 #[test]
+fn if_two_devices_rename_different_files_to_one_name_the_own_side_is_the_own_rename() {
+    for (node, kept) in [(0, ADA), (1, BEN)] {
+        let mut world = world_with(34, 1, "bills/bill", ADA);
+        put(&mut world, 0, "bills/draft", BEN.as_bytes());
+        meet(&mut world);
+        world.partition(|node| node == 0);
+        rename(&mut world, 0, "bills/bill", "bills/final");
+        rename(&mut world, 1, "bills/draft", "bills/final");
+        meet(&mut world);
+        let resolve = Request::Resolve { space: None, path: "bills/final".into(), keep: "mine".into() };
+        world.ask(node, resolve).unwrap().unwrap();
+        ends_with(&mut world, &[("bills/final", kept)]);
+    }
+}
+
+#[test]
 fn an_edit_follows_the_rename_of_a_device_whose_clock_is_a_year_behind() {
     let mut world = world_with(32, 1, "bills/bill", ADA);
     world.kill(1);

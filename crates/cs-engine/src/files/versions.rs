@@ -75,6 +75,14 @@ pub(crate) fn first_saved(cx: &Context, replica: &Replica, version: &Head) -> Op
     std::iter::successors(source(&version.id), source).take(RENAMES_MAX).last().unwrap_or(version.id)
 }
 
+/// Returns the sides of a conflict with the authors of their bytes, unless one device has saved all of them. Then others
+/// have made the conflict, as by renaming two files to one name.
+pub(crate) fn sides_as_saved(cx: &Context, replica: &Replica, sides: &[&Head]) -> Vec<Head> {
+    let saved = Vec::from_iter(sides.iter().map(|side| as_saved(cx, replica, side)));
+    let has_one_author = saved.iter().all(|it| it.author == saved[0].author);
+    if has_one_author { sides.iter().copied().cloned().collect() } else { saved }
+}
+
 /// Returns a side of a conflict with the author of its bytes. Others may have renamed it, or changed its mode.
 pub(crate) fn as_saved(cx: &Context, replica: &Replica, side: &Head) -> Head {
     let has_bytes = |id: &OpId| replica.content_of(cx, id).is_some_and(|it| it.same_bytes(&side.content));

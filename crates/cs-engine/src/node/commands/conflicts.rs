@@ -13,7 +13,7 @@ use crate::files::merging::beside::Naming;
 use crate::files::merging::rules;
 use crate::files::merging::{Question, Rule, View, compared, single_version};
 use crate::files::tree::Head;
-use crate::files::versions::as_saved;
+use crate::files::versions::{as_saved, sides_as_saved};
 use crate::space::groups;
 use crate::space::guests::same_files::damaged_files;
 use crate::space::spaces::Spaces;
@@ -172,7 +172,7 @@ pub(crate) fn resolve(
     }
     let in_conflict = space.tree.node(&path).filter(|node| node.in_conflict());
     let node = in_conflict.ok_or_else(|| not_in_conflict(&path))?;
-    let sides = Vec::from_iter(node.heads().iter().map(|head| as_saved(cx, &space.replica, head)));
+    let sides = sides_as_saved(cx, &space.replica, &Vec::from_iter(node.heads()));
     // This device may have written both sides. Its user then means the one in the folder.
     let own = sides.iter().filter(|h| h.author == me);
     let mine = own.max_by_key(|h| (node.on_disk.contains(&h.id), h.clock, h.id));

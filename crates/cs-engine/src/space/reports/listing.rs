@@ -10,7 +10,7 @@ use crate::documents::Documents;
 use crate::documents::list::Entry;
 use crate::files::selection::Selection;
 use crate::files::tree::{PathNode, Tree};
-use crate::files::versions::{as_saved, version};
+use crate::files::versions::{sides_as_saved, version};
 use crate::files::{Files, FolderState, View};
 use crate::replica::Replica;
 use crate::replica::replication::summaries::{
@@ -95,7 +95,7 @@ impl Listing<'_> {
             let mut sides = Vec::from_iter(std::iter::once(winner).chain(node.losers()));
             // The winner may still wait, as a setting of git does.
             sides.sort_by_key(|it| !node.on_disk.contains(&it.id));
-            let versions = sides.into_iter().map(|it| version(cx, &as_saved(cx, self.replica, it)));
+            let versions = sides_as_saved(cx, self.replica, &sides).into_iter().map(|it| version(cx, &it));
             Some(api::Conflict { path: show(path), versions: versions.collect() })
         };
         let documents = self.documents.in_conflict.iter().filter(wanted).map(|path| api::Conflict {
