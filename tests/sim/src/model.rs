@@ -81,10 +81,8 @@ pub(crate) struct Model {
     pub(crate) may_have_lost_guest_dir: bool,
     /// The machines on which a user has changed a directory that may have been ignored.
     pub(crate) changed_private_dirs: BTreeSet<usize>,
-    /// The machines whose clocks were set back. The times of their disks stay ahead.
+    /// The machines whose clocks were set back while they had such a directory.
     pub(crate) clocks_set_back: BTreeSet<usize>,
-    /// What users have overwritten since the last rest: the machine, the path and the bytes.
-    pub(crate) overwritten: BTreeSet<(usize, String, Vec<u8>)>,
     /// The files of documents that users have edited since the last rest.
     pub(crate) edited_texts: BTreeSet<String>,
     /// The commits that users have removed without their working files.
@@ -154,14 +152,11 @@ impl Model {
 
     /// Notes that a clock is set back. Its directories then seem to have changed after the next scans.
     pub(crate) fn note_earlier_clock(&mut self, node: usize) {
-        self.clocks_set_back.insert(node);
-        self.changed_private_dirs.extend(self.has_private_dir(node).then_some(node));
-    }
-
-    /// Whether a machine has a directory that may be ignored, or has changed one.
-    pub(crate) fn has_private_dir(&self, node: usize) -> bool {
         let mut files = self.listings.iter().filter(|((of, _), _)| *of == node).flat_map(|(_, it)| it);
-        self.changed_private_dirs.contains(&node) || files.any(|(_, path)| private_dir_of(path).is_some())
+        if files.any(|(_, path)| private_dir_of(path).is_some()) {
+            self.changed_private_dirs.insert(node);
+            self.clocks_set_back.insert(node);
+        }
     }
 
     /// Looks at a folder. All changes since the last look are those of its user.

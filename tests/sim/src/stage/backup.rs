@@ -126,7 +126,7 @@ impl Stage {
                     && vfs.is_some_and(|vfs| vfs.created_ns(&scene::path(&path)).is_none());
                 let is_in_doubt = may_have_left
                     || self.model.without_index.contains(&node)
-                    || self.model.clocks_set_back.contains(&node) && self.model.has_private_dir(node)
+                    || self.model.clocks_set_back.contains(&node)
                     || self.model.names(&path).len() > 1
                     || self.world.ledger.arrived.contains_key(&path);
                 if !may_be_ignored(&path) && is_in_doubt {

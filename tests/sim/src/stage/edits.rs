@@ -49,11 +49,7 @@ impl Stage {
                 paths.iter().filter_map(|it| guest_dir_of(it).filter(|dir| dir != it && *dir != GUEST_DIR));
             let missing = Vec::from_iter(named.filter(|dir| space == 0 && vfs.stat(&path(dir)).is_err()));
             let lacks_guest_dir = is_late && vfs.stat(&path(GUEST_DIR)).is_err();
-            let read = || if let [only] = paths { vfs.get(&path(only)) } else { None };
-            let before = read();
             is_done = edit(vfs, self.stamp);
-            let overwritten = before.filter(|old| read().is_some_and(|new| new != *old));
-            self.model.overwritten.extend(overwritten.map(|old| (node, paths[0].to_owned(), old)));
             // A device without the history makes that directory again, which can count as a merge of two.
             self.model.may_have_lost_guest_dir |= lacks_guest_dir && vfs.stat(&path(GUEST_DIR)).is_ok();
             // This device does not have the directory of guests under that name, so its user makes another one.

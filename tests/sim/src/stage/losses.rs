@@ -63,7 +63,6 @@ impl Stage {
         let unheard = self.replaced_unheard((node, space), &id);
         let outdated = self.replaced_programs((node, space), &id);
         possessions.retain(|(path, _)| !unheard.contains(path) && !outdated.contains(path));
-        possessions.retain(|(path, had)| !self.is_overwritten_elsewhere(node, path, had));
         for joined in self.world.spaces(node) {
             self.world.expel(&joined.id, node);
         }
@@ -114,12 +113,6 @@ impl Stage {
             .filter(|(mark, path)| is_replaced(mark) && current.contains(path))
             .map(|(_, path)| path.clone())
             .collect()
-    }
-
-    /// Whether the user of another device has just made an old version of a file. `safe` does not vouch for those.
-    fn is_overwritten_elsewhere(&self, node: usize, path: &str, had: &Possession) -> bool {
-        let is_it = |old: &Vec<u8>| matches!(had, Possession::Bytes(bytes) if bytes == old);
-        self.model.overwritten.iter().any(|(by, at, old)| *by != node && at == path && is_it(old))
     }
 
     /// Returns the hooks and settings that users have replaced, and whose new versions wait for consent here.

@@ -388,7 +388,6 @@ impl Stage {
         self.model.without_index.clear();
         self.model.unread_damage.clear();
         self.model.edited_texts.clear();
-        self.model.overwritten.clear();
         self.model.new_names.clear();
         self.model.new_guests.clear();
         self.check_at_rest().map(|()| took)
